@@ -293,7 +293,7 @@ async def test_goods_return_to_the_shop_when_nobody_is_at_the_door(market, rider
 
 async def test_the_outbox_brings_back_a_job_that_expired_during_a_silence(market, wire, rider, courier) -> None:
     events = courier.events()
-    job = await accepted_job(market, rider, courier, events, delivery(HERE, THERE))
+    job = await accepted_job(market, rider, courier, events, ride(HERE, THERE))
     await courier.arrive(job)
     await courier.flush()
     wire.cut = True

@@ -50,8 +50,8 @@ def test_a_job_out_of_the_only_couriers_reach_costs_one_round_a_minute(tmp_path:
     deliveries = f"{DELIVERY},courier_begintrip_lat,courier_begintrip_lng\n2022-01-03 10:00,1.3,0,10\n"
     (tmp_path / "deliveries.csv").write_text(deliveries, "utf-8")
     _, replay = replay_day(prepare_scenario(read_trace(tmp_path), policy.load("plain"), settings.load("fixed"), 1))
-    # The job waits for 20 minutes, which are 600 batch windows.
-    assert 15 <= len(replay.round_s) <= 45
+    # The job waits until the shift ends after 60 minutes, which are 1,800 batch windows.
+    assert 55 <= len(replay.round_s) <= 85
 
 
 def test_the_worker_drives_to_a_next_pickup_that_is_out_of_reach(tmp_path: Path) -> None:
