@@ -174,11 +174,11 @@ class RouteCosts:
         self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
 
     def _leg_table(self) -> Floats | None:
-        """Return the seconds from every node to every other, or None if there are too many. Legs to END are 0."""
+        """Return the seconds from every node to every stop, or None if there are too many. Legs to END are 0."""
         count, targets = self.nodes.latitude.size, self._first_start
         if count * targets > MAX_TABLE:
             return None
-        table = np.zeros((count, count))
+        table = np.zeros((count, targets + 1))
         table[:END, :targets] = self._model_s(np.arange(count - 1)[:, None], np.arange(targets))
         return table
 
@@ -192,7 +192,7 @@ class RouteCosts:
     def legs_s(self, start: Ints, end: Ints) -> Floats:
         """Return the travel model's seconds between nodes of equal shape."""
         if self._table is not None:
-            return self._table.take(start * len(self._table) + end)
+            return self._table.take(start * self._table.shape[1] + end)
         seconds, exists = np.zeros(end.shape), end != END
         seconds[exists] = self._model_s(start[exists], end[exists])
         return seconds
