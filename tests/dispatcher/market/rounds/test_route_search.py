@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, PositionDelta, queries
@@ -44,3 +46,22 @@ def test_the_next_round_starts_from_the_plan_after_a_replay_of_the_log_and_after
         problem = market.problem(PositionDelta.none(), bench.now).problem
         assert problem.planned.tolist() == [0, 0]
         assert solve(problem).digest == settled.eligible_digest
+
+
+@pytest.mark.parametrize("kind", [types_pb.JOB_KIND_DELIVERY, types_pb.JOB_KIND_RIDE])
+def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: int) -> None:
+    bench = Bench(policy.load("delivery"))
+    bench.online()
+    bench.place("aboard", kind=kind, dropoff=north(2_000), pickup_after=timestamp(START + SECOND))
+    bench.round()
+    bench.answer(bench.job("aboard").offer_id)
+    bench.progress("ARRIVED", "aboard")
+    bench.progress("PICKED_UP", "aboard")
+    bench.online("far", north(7_000))
+    places = {"pickup": north(2_000), "dropoff": north(2_500)}
+    bench.place(kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + SECOND), **places)
+    assert list(bench.round()[0].round_settled.planned_job_ids) == ["job"]
+    bench.wait(1_860)
+    bench.round()
+    bench.answer(bench.job().offer_id, "far")
+    assert bench.state() == "ASSIGNED"
