@@ -183,6 +183,7 @@ class PreparedRound:
     - ``subproblems``: sets of edges to solve separately. The list is empty if ``first`` is the final choice.
     - ``first``: a valid choice to fall back to, or None if there is none yet.
     - ``stages_s``: the wall time of each stage.
+    - ``digest``: that of the round's ``eligible_pairs``, without the edges that the route search adds for its offers.
     """
 
     candidates: Candidates
@@ -190,6 +191,7 @@ class PreparedRound:
     first: Choice | None
     subproblems: list[Ints]
     stages_s: dict[str, float]
+    digest: int
 
 
 def solve(problem: Problem) -> Assignment:
@@ -217,9 +219,9 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
     nearest = nearest_pairs(problem)
     searched = perf_counter()
     if problem.solver is Solver.ROUTE_SEARCH:
-        candidates, choice = plan_round(problem, nearest)
+        eligible, candidates, choice = plan_round(problem, nearest)
         stages = {"nearest": searched - started, "costs": perf_counter() - searched}
-        return PreparedRound(candidates, choice.cost_without_edge, choice, [], stages)
+        return PreparedRound(candidates, choice.cost_without_edge, choice, [], stages, digest(eligible))
     candidates = with_costs(problem, nearest)
     unmatched = unmatched_penalty(problem, candidates)
     costed = perf_counter()
@@ -243,7 +245,7 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
         first = with_prices(candidates, unmatched, first)
     stages = {"nearest": searched - started, "costs": costed - searched, "flow": chosen - costed}
     stages["prices"] = perf_counter() - chosen
-    return PreparedRound(candidates, unmatched, first, to_solve, stages)
+    return PreparedRound(candidates, unmatched, first, to_solve, stages, digest(candidates))
 
 
 def _subproblems_of(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
@@ -289,7 +291,7 @@ def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, 
         planned=choice.planned,
         price=choice.price,
         candidates=candidates,
-        digest=digest(candidates),
+        digest=prepared.digest,
         bound=choice.bound,
         stages_s={**prepared.stages_s, "best_choice": choosing_s, "answer": perf_counter() - started},
     )

@@ -22,14 +22,14 @@ SEARCH_SHARE = 0.8
 LONGEST_WAIT_S = 1800.0
 
 
-def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Choice]:
-    """Return the candidates, with an edge for each offer, and the choice of these edges.
+def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Candidates, Choice]:
+    """Return the eligible pairs, the candidates that also have an edge for each offer, and the choice of these.
 
     The search tries only couriers who could serve a job beside their accepted ones. These edges are also the
     alternatives that an offer names.
     """
     routed, unmatched = routed_pairs(problem, nearest), unmatched_cost(problem)
-    candidates = candidates_of(nearest.search, routed)
+    eligible = candidates = candidates_of(nearest.search, routed)
     planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
     if len(candidates):
         costs = RouteCosts(problem, nearest.search.round_budget.part(SEARCH_SHARE))
@@ -40,13 +40,14 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Cho
         planned[candidates.job[rescue]], is_offered[candidates.job[rescue]] = candidates.courier[rescue], True
     if is_offered.any():
         candidates = candidates_of(nearest.search, routed)
-    return candidates, Choice(
+    choice = Choice(
         edge_of=_edges(candidates, np.where(is_offered, planned, MISSING)),
         price=np.zeros(len(problem.couriers), np.int64),
         bound=-int(np.iinfo(np.int64).max),
         planned=np.where(is_offered, MISSING, planned),
         cost_without_edge=unmatched,
     )
+    return eligible, candidates, choice
 
 
 def _rescues(problem: Problem, candidates: Candidates, planned: Ints, is_offered: Bools) -> Ints:

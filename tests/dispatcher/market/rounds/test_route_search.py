@@ -10,6 +10,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import types_pb2 as types_pb
 from matching.solve.round import solve
 from tests.support.kit import START, Bench, north
+from tests.support.market.offers import why
 
 
 def with_orders(ready_in_s: int) -> Bench:
@@ -34,6 +35,7 @@ def test_orders_from_two_restaurants_are_planned_early_and_offered_together_when
     assert offer.reason.terms
     bench.answer(offer.offer_id)
     assert (bench.state("first"), bench.state("second")) == ("ASSIGNED", "ASSIGNED")
+    assert [one.verified for one in why(bench, "bo", "first").rounds] == [True, True]
 
 
 def test_the_next_round_starts_from_the_plan_after_a_replay_of_the_log_and_after_a_snapshot() -> None:
