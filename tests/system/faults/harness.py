@@ -35,6 +35,14 @@ async def gig(*command: str) -> str:
     return str(outcome.stdout)
 
 
+def _accepts_connections(cluster: Path) -> bool:
+    """Return whether the PostgreSQL of a data folder has started. The last line of its PID file is its status."""
+    try:
+        return (cluster / "postmaster.pid").read_text("utf-8").split()[-1:] == ["ready"]
+    except FileNotFoundError:
+        return False
+
+
 @dataclass
 class FaultScenario:
     """A server under load.
@@ -64,12 +72,15 @@ class FaultScenario:
             raise AssertionError(f"the market does not continue: {text}; the server says {view}\n{log}") from error
 
     async def kill_postgres(self) -> None:
-        """Kill the server's own PostgreSQL, and wait until the server has started another."""
+        """Kill the server's own PostgreSQL, and wait until another one accepts connections.
+
+        Until then, sessions of the killed one may still acknowledge jobs.
+        """
         cluster = (self.folder / "postgres").resolve()
         before = postmaster_pid(cluster)
         assert before is not None
         os.kill(before, signal.SIGKILL)
-        while postmaster_pid(cluster) in (before, None):
+        while postmaster_pid(cluster) in (before, None) or not _accepts_connections(cluster):
             await asyncio.sleep(POLL_S)
 
     async def check_acknowledgements(self) -> None:
