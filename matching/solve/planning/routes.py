@@ -192,7 +192,8 @@ class RouteCosts:
     def legs_s(self, start: Ints, end: Ints) -> Floats:
         """Return the travel model's seconds between nodes of equal shape."""
         if self._table is not None:
-            return self._table.take(start * self._table.shape[1] + end)
+            known_s: Floats = self._table.take(start * self._table.shape[1] + end)
+            return known_s
         seconds, exists = np.zeros(end.shape), end != END
         seconds[exists] = self._model_s(start[exists], end[exists])
         return seconds
