@@ -49,7 +49,10 @@ def pace_of(state: MarketState, courier_id: str, at_us: int) -> float:
 
 
 def paces(state: MarketState, numbers: Ints, at_us: int) -> Floats:
-    """Return ``pace_of`` for the couriers with these numbers, shape (n,)."""
+    """Return ``pace_of`` for the couriers with these numbers, shape (n,).
+
+    Rounds need arrays, and single plans are faster without them. A property test keeps the two forms equal.
+    """
     policy, of_model_mps = state.policy.travel, model_mps(state.travel, at_us)
     vehicle, stated_mps = state.columns.vehicle[numbers], state.columns.stated_mps[numbers]
     speed_mps = np.full(numbers.size, of_model_mps)

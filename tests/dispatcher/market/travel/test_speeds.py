@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import numpy as np
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import queries
+from dispatcher.market.travel.speeds import pace_of, paces
 from geo.travel.models import one_great_circle_m
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -61,6 +65,30 @@ def test_offers_plans_and_etas_are_at_the_couriers_speed(rules: str, profile: di
         assert seconds == pytest.approx((to_pickup_m + route_m(2000)) / speed_mps, rel=0.01)
     (expected,) = bench.log[-1].offer_answered.expected
     assert (micros(expected.dropoff_time) - bench.now) / SECOND == pytest.approx(seconds + 45, abs=15)
+
+
+VEHICLES = st.sampled_from([number for number in types_pb.VehicleType.values() if number])
+SPEEDS = st.sampled_from([1.4, 5.5]) | st.floats(0.5, 30)
+
+
+@settings(max_examples=20)
+@given(
+    by_vehicle=st.dictionaries(VEHICLES, SPEEDS),
+    trusted=st.booleans(),
+    profiles=st.lists(st.tuples(VEHICLES, st.just(0.0) | SPEEDS), min_size=4, max_size=6),
+)
+def test_one_courier_and_many_couriers_get_the_same_pace(by_vehicle: dict, trusted: bool, profiles: list) -> None:
+    chosen = policy.load("plain")
+    chosen.travel.trust_stated_speeds = trusted
+    del chosen.travel.vehicle_speeds[:]
+    for vehicle, speed_mps in by_vehicle.items():
+        chosen.travel.vehicle_speeds.add(vehicle_type=vehicle, speed_mps=speed_mps)
+    bench = Bench(chosen)
+    for number, (vehicle, speed_mps) in enumerate(profiles):
+        bench.online(f"courier-{number}", vehicle_type=vehicle, speed_mps=speed_mps)
+    state = bench.market.state
+    together = paces(state, np.array(list(state.courier_index.values())), bench.now)
+    assert together.tolist() == [pace_of(state, courier_id, bench.now) for courier_id in state.courier_index]
 
 
 def test_fare_and_pay_do_not_depend_on_who_drives() -> None:
