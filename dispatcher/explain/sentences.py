@@ -204,19 +204,23 @@ def _reason(reason: str, language: Language) -> str:
     return language.gettext("Reason: {reason}", reason=reason)
 
 
-def advice(record: courier_pb.Nudge | None) -> str:
+def advice(record: courier_pb.Nudge | None, language: Language = ENGLISH) -> str:
     """Advise a courier where to wait, with the reason. None: the market has no advice."""
     if record is None:
-        return "There is no advice at the moment: the market knows too few jobs near you."
-    minutes = max(round(record.travel_duration.seconds / 60), 1)
-    where = (
-        f"The wait is likely to be shortest in an area about {minutes} min away, even with the travel."
-        if record.kind == courier_pb.NUDGE_KIND_MOVE
-        else "No other area is likely to be clearly better than yours."
+        return language.gettext("There is no advice at the moment: the market knows too few jobs near you.")
+    if record.kind == courier_pb.NUDGE_KIND_MOVE:
+        where = N_("The wait is likely to be shortest in an area about {minutes} min away, even with the travel.")
+    else:
+        where = N_("No other area is likely to be clearly better than yours.")
+    reason = language.gettext(
+        "It expects about {jobs} jobs an hour, and fewer than {couriers} other couriers wait there.",
+        jobs=language.number(record.jobs_per_hour, 1),
+        couriers=record.fewer_couriers_than,
     )
-    return (
-        f"{where} It expects about {record.jobs_per_hour:g} jobs an hour, and fewer than {record.fewer_couriers_than} "
-        "other couriers wait there. This is only a forecast, and ignoring it has no consequences."
+    return joined(
+        language.gettext(where, minutes=max(round(record.travel_duration.seconds / 60), 1)),
+        reason,
+        language.gettext("This is only a forecast, and ignoring it has no consequences."),
     )
 
 

@@ -122,6 +122,7 @@ _ROWS = (
         own("where a courier may wait", "courier_id", COURIER),
         extra_cost=9,
         bulkhead="explanations",
+        for_pages=True,
     ),
     Method(
         "CourierService/GetCourier",
@@ -239,6 +240,7 @@ _ROWS = (
         "OversightService/GetForecast",
         anybody("expected jobs and couriers by hour and area", OPERATOR, about=About.NOBODY),
         bulkhead="explanations",
+        for_pages=True,
     ),
     Method(
         "OversightService/ListReviews",

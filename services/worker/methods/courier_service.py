@@ -18,6 +18,7 @@ from services.calls.call import Call
 from services.calls.caller import COURIER
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
+from services.worker.methods.language import language_of
 from services.worker.positions.intake import PendingBatch
 from services.worker.positions.positions import ClockReading, progress_command
 from services.worker.positions.validation import Refused
@@ -120,7 +121,7 @@ class CourierService:
         return pb.SetDestinationResponse(courier=await self._courier_after(command, request.courier_id))
 
     async def request_advice(self, call: Call[pb.RequestAdviceRequest]) -> pb.RequestAdviceResponse:
-        served, courier_id = self._served, call.request.courier_id
+        served, courier_id, language = self._served, call.request.courier_id, await language_of(call)
         self._record_contact(courier_id)
         served.positions.intake.drain()
         moved = served.positions.moved(queries.online_couriers(served.market))
@@ -134,7 +135,7 @@ class CourierService:
 
         def view(market: Market) -> pb.RequestAdviceResponse:
             advice = queries.open_advice(market, courier_id)
-            return pb.RequestAdviceResponse(advice=advice, text=sentences.advice(advice))
+            return pb.RequestAdviceResponse(advice=advice, text=sentences.advice(advice, language))
 
         return await served.submit(command, view)
 

@@ -51,6 +51,9 @@ function draw(id, traces, shown, sentence) {
   waiting.set(chart, () => Plotly.react(chart, traces, shown, OPTIONS));
 }
 
+/** A figure with axes of its own, on the page's background. */
+export const figure = (id, { data, layout: own }, sentence) => draw(id, data, layout("", own), sentence);
+
 /** ``series``: [{name, colour, edges, counts}], bars over buckets by their upper edges; ``say``: edge -> text. */
 export function buckets(id, axis, series, say, sentence) {
   const used = series.filter((one) => one.counts.some((count) => count));

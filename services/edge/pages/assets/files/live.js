@@ -3,6 +3,7 @@ import { chosen, onChoice } from "/assets/address.js";
 import { showAttention, showLostServer } from "/assets/attention.js";
 import * as charts from "/assets/charts.js";
 import * as decision from "/assets/decision.js";
+import { drawForecast, showForecast } from "/assets/forecast/panel.js";
 import { map } from "/assets/map.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { market, money } from "/assets/money.js";
@@ -144,6 +145,7 @@ async function showPresent(next) {
   if (!knowsMarket) { knowsMarket = true; showChoice(chosen()); }
   showAttention(next);
   showReviews(next);
+  if (viewer.role === "operator") showForecast(next);
   notePresent(next.time);
   if (!inPast()) await show(next);
 }
@@ -193,7 +195,7 @@ function follow() {
 /** Show what the viewer's role allows: operators act and search, and reviewers decide reviews. */
 function offerDesk() {
   const isOperator = viewer.role === "operator";
-  $("search").hidden = $("policies").hidden = !isOperator;
+  $("search").hidden = $("forecast").hidden = $("policies").hidden = !isOperator;
   $("reviews").hidden = !seesAll();
   offerZones(isOperator);
   $("desk").classList.toggle("operator", isOperator);
@@ -205,7 +207,7 @@ function showChoice(target) {
   if (seesAll()) showReview(target);
 }
 
-themeButton(draw);
+themeButton(() => { draw(); drawForecast(); });
 onMarketChange(follow);
 onChoice(showChoice);
 startSearch();

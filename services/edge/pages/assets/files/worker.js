@@ -4,7 +4,7 @@ import * as decision from "/assets/decision.js";
 import { gettext, translatedName } from "/assets/language.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/money.js";
-import { $, ask, clockTime, el, feed, figures, inMarket, localDate, measured, seconds, session, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
+import { $, ask, clockTime, el, feed, figures, inMarket, localDate, measured, requestId, seconds, session, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
@@ -70,6 +70,25 @@ function drawHours() {
   const onJobs = gettext("{share} of the time on jobs.", { share: share(rows[3].value / all) });
   charts.parts("hours", rows, sentence);
   $("hours-text").textContent = all ? `${sentence} ${onJobs}` : gettext("You were not online in this period.");
+}
+
+// --- where to wait
+
+// The statuses for a courier who has never been online, and for one who is offline or has a job.
+const NOT_FREE = [404, 400];
+
+/** Ask only on a click, because advice is recorded, and counts the courier in the advised area. */
+async function askAdvice() {
+  try {
+    const { advice, text } = await ask("CourierService/RequestAdvice", { requestId: requestId(), courierId: me });
+    $("advice").replaceChildren(text);
+    if (!advice) return;
+    const place = [advice.centre.latitude, advice.centre.longitude].map((degrees = 0) => degrees.toFixed(4));
+    $("advice").append(" ", gettext("The advice lasts until {time}.", { time: when(advice.expireTime) }), " ",
+      el("a", { href: `geo:${place}` }, gettext("Centre of the area: {place}", { place: place.join(", ") })));
+  } catch (problem) {
+    $("advice").textContent = NOT_FREE.includes(problem.status) ? gettext("You can ask when you are online without a job.") : problem.message;
+  }
 }
 
 // --- decisions
@@ -175,7 +194,7 @@ function follow() {
   end?.();
   decisions.clear();
   statement = null;
-  for (const id of ["pay-figures", "pay-sums", "pay-lines", "decisions", "standing", "measures", "floor", "account", "transfers", "hours-text"]) $(id).replaceChildren();
+  for (const id of ["pay-figures", "pay-sums", "pay-lines", "decisions", "standing", "measures", "floor", "account", "transfers", "hours-text", "advice"]) $(id).replaceChildren();
   if (me) end = feed(inMarket("/me/feed"), { changed: showChange });
   else { $("connection").className = ""; $("connection").textContent = gettext("not signed in"); }
 }
@@ -183,6 +202,7 @@ function follow() {
 themeButton(drawHours);
 onMarketChange(follow);
 $("period").addEventListener("change", load);
+$("ask-advice").addEventListener("click", askAdvice);
 $("more").addEventListener("click", () => attempt(loadOlder));
 $("contest").addEventListener("submit", contest);
 await session(async (viewer) => {
@@ -190,5 +210,6 @@ await session(async (viewer) => {
   $("worker-name").textContent = me;
   $("welcome").hidden = Boolean(me);
   $("mine").hidden = !me;
+  $("waiting").hidden = viewer.role !== "courier";
   if (await offerMarkets()) follow();
 });
