@@ -214,7 +214,7 @@ def advice(record: courier_pb.Nudge | None, language: Language = ENGLISH) -> str
         where = N_("No other area is likely to be clearly better than yours.")
     reason = language.gettext(
         "It expects about {jobs} jobs an hour, and fewer than {couriers} other couriers wait there.",
-        jobs=language.number(record.jobs_per_hour, 1),
+        jobs=language.number(record.jobs_per_hour, 1 if record.jobs_per_hour < 10 else 0),
         couriers=record.fewer_couriers_than,
     )
     return joined(

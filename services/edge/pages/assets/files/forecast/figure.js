@@ -18,9 +18,10 @@ export function forecastFigure(week, shown, timeZone) {
   const bars = (y, yaxis, color) => ({ type: "bar", name: "", y, yaxis, customdata: labels, marker: { color }, hovertemplate: "%{customdata}: %{y}" });
   const heatMap = {
     type: "heatmap", name: "", yaxis: "y3", z: areas.map((area) => area.jobs), y: areas.map((area) => plain(area.area)), customdata: areas.map(() => labels),
-    hovertemplate: "%{y}, %{customdata}: %{z}", colorscale: HEAT, zmin: 0, colorbar: { len: 0.42, y: 0, yanchor: "bottom", thickness: 8, outlinewidth: 0 },
+    hovertemplate: "%{y}, %{customdata}: %{z}", colorscale: HEAT, zmin: 0, zmax: Math.max(1, ...areas.flatMap((area) => area.jobs)),
+    colorbar: { len: 0.42, y: 0, yanchor: "bottom", thickness: 8, outlinewidth: 0 },
   };
-  const axis = (more) => ({ gridcolor: GRID, zerolinecolor: GRID, fixedrange: true, automargin: true, ...more });
+  const axis = (more) => ({ gridcolor: GRID, zeroline: false, fixedrange: true, automargin: true, ...more });
   const heading = (text, y) => ({ text, x: 0, y, xref: "paper", yref: "paper", xanchor: "left", yanchor: "bottom", showarrow: false });
   return {
     data: [bars(shown.jobs, "y", JOBS_COLOUR), bars(shown.couriers, "y2", COURIERS_COLOUR), heatMap],
