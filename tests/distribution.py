@@ -36,6 +36,7 @@ UNITS = {
     "tests/system/server/test_migrations.py": 8,
     "tests/system/pages/": 180,
     "tests/system/research/test_experiments.py": 50,
+    "tests/system/research/test_scarce_days.py": 35,
     "tests/system/observe/test_dashboards.py": 35,
     f"{TUTORIALS}[docs/guides/experiments.md]": 20,
     "tests/system/examples/test_examples.py": 45,
@@ -45,7 +46,7 @@ UNITS = {
     "tests/system/research/test_running.py": 7,
     # The tests of make test. Modules of a folder share logs, tables or the parsed source files.
     "tests/load_tests/research/": 70,
-    "tests/load_tests/research/simulation/test_mdrp.py": 30,
+    "tests/load_tests/research/simulation/test_mdrp.py": 20,
     "tests/services/worker/recovery/test_trial.py": 22,
     "tests/dispatcher/measures/": 12,
     "tests/load_tests/test_recorded_decisions.py": 10,

@@ -401,7 +401,7 @@ def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions()
         *("job_handed_over", "nobody there", "job resumed"),
     }
     reached = Counter()
-    for seed in range(14, 60):  # the first few usually reach everything
+    for seed in (14, 15, 32, *range(16, 32), *range(33, 60)):  # put seeds first that together reach everything
         model, chance = MarketModel(reached), Random(seed)
         model.open("shared", learned=seed % 3 == 0, revise=seed % 2, wave=3, chance=chance)
         model.rush(chance, steps=150)

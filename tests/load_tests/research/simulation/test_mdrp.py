@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import csv
 import json
 import re
 from collections import Counter
@@ -34,8 +33,8 @@ from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
 from services.cli.main import app
 from tests.load_tests.recorded_days import FILES, REAL, busiest_part, needs_recorded_days
 
-# Days with fewer couriers than the orders need: published dispatchers leave some of them undelivered. These are
-# replayed as a whole, others in part.
+# Days with fewer couriers than the orders need: published dispatchers leave some of them undelivered. The system
+# tests replay these as a whole. Others are replayed here, in part.
 SCARCE = frozenset({"1o50t100s1p100", "1r50t100s1p100"})
 ORDERS_OF_A_PART = 60
 
@@ -167,33 +166,29 @@ def test_a_preset_for_live_service_follows_the_rules_of_the_instance(folder: Pat
     assert violations(instance, read_solution(folder / "solution")) == []
 
 
-def click_to_door_of_foodmatch(name: str) -> float:
-    """Return the day's mean click-to-door time under FoodMatch (Joshi et al., 2021), in minutes."""
-    with (REAL / "peers.csv").open(encoding="utf-8") as file:
-        rows = [row for row in csv.DictReader(file) if (row["alg"], row["inst"]) == ("FM", name)]
-    return float(rows[0]["ctd_mean"])
-
-
 @needs_recorded_days
-@pytest.mark.parametrize("name", [path.name for path in sorted(REAL.glob("*t*s*p*"))] if REAL.is_dir() else ["none"])
+@pytest.mark.parametrize("name", sorted({path.name for path in REAL.glob("*t*s*p*")} - SCARCE) or ["none"])
 def test_the_command_solves_every_recorded_day_feasibly(name: str, tmp_path: Path) -> None:
-    day = REAL / name if name in SCARCE else busiest_part(REAL / name, tmp_path / name, ORDERS_OF_A_PART)
-    arguments = ["replay", str(day), "--format", "mdrp", "--out", str(tmp_path), "--json"]
+    solved_feasibly(busiest_part(REAL / name, tmp_path / name, ORDERS_OF_A_PART), tmp_path)
+
+
+def solved_feasibly(day: Path, out: Path) -> dict:
+    """Replay a day with the command, check its solution, log and pay, and return its summary."""
+    arguments = ["replay", str(day), "--format", "mdrp", "--out", str(out), "--json"]
     done = CliRunner().invoke(app(), arguments)
     assert done.exit_code == 0, done.output
     summary = json.loads(done.stdout)
     assert summary["feasible"]
     assert summary["ledger_faults"] == 0
-    if name in SCARCE:
-        assert summary["click_to_door_mean_min"] <= click_to_door_of_foodmatch(name)
     assert summary["delivered"] == summary["orders"]
-    events = list(read_log(tmp_path / "events.log.gz"))
+    events = list(read_log(out / "events.log.gz"))
     assert len(events) == summary["log_events"]
     assert log_violations(events) == []
     ledger, faults = check_ledger(events)
     assert faults == []
     assert sum(ledger.accounts.values()) == 0
     assert ledger.workers == expected_pay(read_instance(day), events)
+    return summary
 
 
 def expected_pay(instance: Instance, events: list[events_pb.Event]) -> dict[str, int]:

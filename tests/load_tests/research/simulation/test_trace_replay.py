@@ -76,9 +76,10 @@ time_to_answer = "60s"
 confirm_before = "1200s"
 time_to_confirm = "300s"
 """
-    wanted = pc.add(noon.requests["request_time"], pa.scalar(timedelta(minutes=40)))
-    column = noon.requests.column_names.index("pickup_after")
-    scheduled = replace(noon, requests=noon.requests.set_column(column, "pickup_after", wanted))
+    requests = noon.requests.slice(0, 50)
+    wanted = pc.add(requests["request_time"], pa.scalar(timedelta(minutes=40)))
+    column = requests.column_names.index("pickup_after")
+    scheduled = replace(noon, requests=requests.set_column(column, "pickup_after", wanted))
     events, _, _ = replayed(scheduled, policies.parse(text, "test"), settings.load("fixed"))
     begun = {event.offer_made.offer.jobs[0].job_id for event in events if event.offer_made.offer.reservation_offer_id}
     completed = {event.job_completed.job_id for event in events if event.HasField("job_completed")}
@@ -129,8 +130,8 @@ def test_people_in_the_log_follow_their_models(log: list[events_pb.Event]) -> No
     assert moved > 0
 
 
-def test_clients_cancel_without_couriers(day: Trace) -> None:
-    few = replace(day, shifts=day.shifts.slice(0, 4))
+def test_clients_cancel_without_couriers(noon: Trace) -> None:
+    few = replace(noon, shifts=noon.shifts.slice(0, 1))
     behaviour = settings.parse('name = "x"\n[clients.patience]\nscale_s = 120.0', "x")
     _, record, _ = replayed(few, policies.load("plain"), behaviour)
     assert record.states["cancelled"] > 100
