@@ -33,5 +33,5 @@ def forecast_page(week: pb.GetForecastResponse, shown: pb.AreaForecast, title: s
     # The name of a zone must not end the script.
     arguments = json.dumps([MessageToDict(week), MessageToDict(shown), str(time_zone)]).replace("<", r"\u003c")
     return PAGE.format(
-        title=escape(title), plotly=get_plotlyjs(), figure=FIGURE.read_text("utf-8"), arguments=arguments
+        title=escape(title), plotly=get_plotlyjs(), figure=FIGURE.read_text("utf-8-sig"), arguments=arguments
     )
