@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -10,8 +9,8 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, micros, span
-from dispatcher.market import queries
-from dispatcher.market.travel.speeds import pace_of, paces
+from dispatcher.market import PositionDelta, queries
+from dispatcher.market.travel.speeds import model_mps, pace
 from geo.travel.models import one_great_circle_m
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -86,9 +85,11 @@ def test_one_courier_and_many_couriers_get_the_same_pace(by_vehicle: dict, trust
     bench = Bench(chosen)
     for number, (vehicle, speed_mps) in enumerate(profiles):
         bench.online(f"courier-{number}", vehicle_type=vehicle, speed_mps=speed_mps)
-    state = bench.market.state
-    together = paces(state, np.array(list(state.courier_index.values())), bench.now)
-    assert together.tolist() == [pace_of(state, courier_id, bench.now) for courier_id in state.courier_index]
+    bench.place(**PARCEL)
+    in_round = bench.market.problem(PositionDelta.none(), bench.now).problem.couriers.pace
+    of_model_mps = model_mps(queries.travel(bench.market), bench.now)
+    couriers = queries.couriers(bench.market).values()
+    assert in_round.tolist() == [pace(chosen.travel, courier.profile, of_model_mps) for courier in couriers]
 
 
 def test_fare_and_pay_do_not_depend_on_who_drives() -> None:
