@@ -16,7 +16,7 @@ from matching.edges.routes import RoutedEdges
 from matching.edges.search import MAX_STEP, Search
 from matching.filters.checks import PASSES, Codes
 from matching.filters.registry import EligibilityFilter
-from matching.problem import MISSING, Bools
+from matching.problem import MISSING, Bools, Solver
 
 # The minimum number of couriers that are checked together.
 MIN_BATCH = 32
@@ -92,6 +92,9 @@ class ZoneQueue:
         chosen = np.unique(self._place[self._place != MISSING])
         code = self._code[rows]
         passes = code[:, chosen] == PASSES
+        if self._search.problem.solver is Solver.ROUTE_SEARCH:
+            # Otherwise the search could plan several jobs for one courier, and none for the first in the queue.
+            passes &= chosen == self._place[rows][:, None]
         seconds = np.where(passes, self._seconds[rows][:, chosen], np.inf)
         # The courier who serves the job is always a candidate, so that all jobs can be served together.
         seconds[chosen == self._place[rows][:, None]] = -1.0

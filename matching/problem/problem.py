@@ -159,6 +159,7 @@ class Problem:
       the machine is too slow to finish the work in that time.
     - ``truncated``: the indices of the jobs whose search the last round cut short. The search begins with them.
     - ``planned`` (jobs,): each job's courier in the plan of the last round, or MISSING. The route search starts there.
+    - ``expiring``: the indices of the jobs that expire soon without an offer. The route search does not hold them back.
     """
 
     jobs: OpenJobs
@@ -179,6 +180,7 @@ class Problem:
     stop_after_s: float = np.inf
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
     planned: Ints | None = None
+    expiring: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
 
     @property
     def has_routes(self) -> bool:

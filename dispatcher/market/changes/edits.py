@@ -16,6 +16,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
+    MOST_STOPS,
     field_of,
     is_same_door,
     progress_of,
@@ -28,8 +29,6 @@ from dispatcher.market.jobs.stops import (
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 
-# Stops between the pickup and the drop-off.
-MOST_STOPS = 8
 # Where QuoteChangeRequest has the stops that are not in its list.
 _PARTS = {FIRST: "pickup", LAST: "dropoff"}
 

@@ -10,7 +10,6 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import set_span, set_time, span, timestamp
 from dispatcher.market.changes.decide import draft_edit
-from dispatcher.market.changes.edits import MOST_STOPS
 from dispatcher.market.changes.jobs import Edit, edit_job, plan_after
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.engine.drafts import Drafts
@@ -19,6 +18,7 @@ from dispatcher.market.jobs.loads import load_changes
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
+    MOST_STOPS,
     is_returning,
     is_same_door,
     point_of,

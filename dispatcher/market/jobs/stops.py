@@ -27,6 +27,8 @@ from gig.v1 import types_pb2 as types_pb
 # --- Numbers of stops
 
 FIRST, LAST = 0, -1
+# Stops between the pickup and the drop-off.
+MOST_STOPS = 8
 # Later than all times of a market. It means that there is no limit.
 NEVER = 2**62
 _KINDS = {FIRST: job_pb.STOP_KIND_PICKUP, LAST: job_pb.STOP_KIND_DROPOFF}

@@ -13,6 +13,7 @@ from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market.clients.limits import yielding_jobs
 from dispatcher.market.couriers.plan_checks import basis_changed
 from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
@@ -26,7 +27,7 @@ from dispatcher.market.rounds.state import QueuedJob
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from matching.problem import MISSING
+from matching.problem import MISSING, Solver
 from matching.solve.assignment import Assignment
 
 # So small that even a full bundle of unbacked jobs weighs less than one other job.
@@ -49,6 +50,8 @@ def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside:
     moved = moved.without(set_aside.absent)
     queue = _backed_first(state, with_offered(state, offers, waiting), now_us)
     problem = problem_of(state, numbers, sharing, moved, now_us, queue, offers)
+    if problem.solver is Solver.ROUTE_SEARCH:
+        problem = replace(problem, expiring=_expiring(state, queue, now_us))
     plans = {
         index: tuple(key_of(stop) for stop in state.couriers[state.columns.ids[numbers[index]]].plan)
         for index in sharing.nonzero()[0].tolist()
@@ -66,6 +69,13 @@ def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside:
         offers,
         set_aside,
     )
+
+
+def _expiring(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> Ints:
+    """Return the indices of the jobs that expire within the time for two more rounds and their answers."""
+    soon_us = now_us + 2 * (state.batch_window_us + span(state.policy.offers.time_to_answer))
+    job_ids = {name for _, kind, name in state.due_by(soon_us, lenient=True) if kind is Due.WAIT}
+    return np.flatnonzero([job_id in job_ids for job_id in queue])
 
 
 def _backed_first(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:

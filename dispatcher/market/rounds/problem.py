@@ -14,7 +14,7 @@ from dispatcher.core.times import SECOND, span
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import StopKey
+from dispatcher.market.jobs.stops import MOST_STOPS, StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
 from dispatcher.market.rounds.state import QueuedJob, job_row
 from dispatcher.policy.defaults import widest_reach_us
@@ -31,6 +31,9 @@ from matching.problem import (
     Solver,
     Weights,
 )
+
+# A courier with more stops ahead gets no offer, because the work of adding a job grows with the cube of their number.
+LONGEST_SHARED_PLAN = 30
 
 _SOLVERS = complete(
     {
@@ -108,10 +111,14 @@ def supply(
         return free, np.zeros(free.size, bool)
     busy = set_aside.present(columns.en_route_numbers())
     limit = matching.sharing.jobs_per_courier if matching.sharing.under_way else 0
-    sharing = busy[columns.jobs[busy] < limit]
+    can_share = columns.jobs[busy] < limit
+    # Fewer jobs cannot have so many stops.
+    for row in np.flatnonzero(can_share & (columns.jobs[busy] * (MOST_STOPS + 2) > LONGEST_SHARED_PLAN)).tolist():
+        can_share[row] = len(state.couriers[columns.ids[busy[row]]].plan) <= LONGEST_SHARED_PLAN
+    sharing = busy[can_share]
     later = np.zeros(0, np.int64)
     if matching.HasField("forward"):
-        rest = busy[columns.jobs[busy] >= limit]
+        rest = busy[~can_share]
         later = rest[columns.end_us[rest] <= now_us + span(matching.forward.horizon)]
     with_offer = np.array([state.courier_index[state.offers[offer_id].courier_id] for offer_id in offers], np.int64)
     free = np.concatenate([free, with_offer])

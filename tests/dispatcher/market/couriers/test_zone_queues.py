@@ -6,6 +6,7 @@ from dataclasses import fields
 
 import numpy as np
 
+from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import Market, PositionDelta
@@ -146,3 +147,12 @@ def test_with_an_empty_queue_all_couriers_can_get_the_job() -> None:
     bench.place("ride", pickup=TERMINAL)
     bench.round()
     assert bench.job("ride").courier_id == "passer-by"
+
+
+def test_the_route_search_gives_each_courier_in_the_queue_one_job() -> None:
+    bench = in_line("bo", "cy")
+    bench.do(commands.SetPolicy(policy=policy.load("delivery"), operator_id="olu"))
+    for job_id in "abc":
+        bench.place(job_id, job_id, pickup=TERMINAL, dropoff=(40.08, -73.95))
+    offers = [event.offer_made.offer for event in bench.round()[1:]]
+    assert sorted((offer.courier_id, len(offer.jobs)) for offer in offers) == [("bo", 1), ("cy", 1)]

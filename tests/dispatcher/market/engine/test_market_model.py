@@ -41,7 +41,7 @@ class MarketModel(RushRules, SeriesRules):
     count = 0
 
     @initialize(
-        policy=st.sampled_from(["shared", "plain", "prop22", "nyc-tlc", "fairwork"]),
+        policy=st.sampled_from(["shared", "plain", "prop22", "nyc-tlc", "fairwork", "delivery", "rides"]),
         learned=st.booleans(),
         revise=st.booleans(),
         wave=st.sampled_from([0, 3]),
@@ -313,7 +313,7 @@ class MarketModel(RushRules, SeriesRules):
                 )
             )
 
-    @rule(policy=st.sampled_from(["plain", "prop22", "colorado"]), notice=st.sampled_from([0, 60]))
+    @rule(policy=st.sampled_from(["plain", "prop22", "colorado", "delivery"]), notice=st.sampled_from([0, 60]))
     def change_policy(self, policy, notice):
         chosen = load(policy)
         chosen.ClearField("notice_period")

@@ -119,3 +119,18 @@ def test_a_change_keeps_a_window_hard_unless_it_says_otherwise(sent: dict[str, b
     bench.place(**window("dropoff", 900, hard=True))
     later = pb.Dropoff(before=timestamp(START + 1_800 * SECOND), **sent)
     assert accept(bench, quote(bench, to=later)).spec.hard_dropoff_window is is_hard
+
+
+def test_a_ride_that_is_planned_for_a_busy_courier_is_offered_before_it_expires() -> None:
+    bench = Bench(policy.load("delivery"))
+    bench.online()
+    bench.place("long", dropoff=north(9_000))
+    bench.round()
+    bench.answer(bench.job("long").offer_id)
+    bench.progress("PICKED_UP", "long")
+    bench.place(pickup=north(9_000), dropoff=north(10_000))
+    assert list(bench.round()[0].round_settled.planned_job_ids) == ["job"]
+    bench.wait(1_020)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert bench.state() == "ASSIGNED"

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import pytest
 
+from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.core.times import micros, span
+from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market import PositionDelta, queries
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
 from gig.v1.job_pb2 import STOP_KIND_DROPOFF as DROPOFF
 from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
-from tests.support.kit import Bench, place_at
+from tests.support.kit import Bench, north, place_at
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.zones import collection, square
 
@@ -197,3 +198,16 @@ def test_a_courier_can_only_check_jobs_that_they_have_accepted() -> None:
             )
     accepted = stops(("ann's", DROPOFF))
     assert bench.market.check_plan("bo", accepted, PositionDelta.none(), bench.now, only_accepted=True).stops
+
+
+def test_a_courier_with_a_very_long_plan_gets_no_more_offers() -> None:
+    bench = Bench(policy.load("delivery"))
+    bench.online()
+    stops = [job_pb2.Stop(place=place_at(north(50)))] * 8
+    order = {"kind": types_pb2.JOB_KIND_DELIVERY, "pickup_after": timestamp(bench.now), "stops": stops}
+    for number in range(5):
+        bench.place(f"job-{number}", f"client-{number}", **order)
+        bench.round()
+        for offer_id in list(queries.offers(bench.market)):
+            bench.answer(offer_id)
+    assert len(queries.courier(bench.market, "bo").job_ids) == 4
