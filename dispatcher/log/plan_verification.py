@@ -107,6 +107,8 @@ class PlanChecker:
                     yield from self._overloads(body.courier_id, EMPTY, self._most_aboard(body.courier_id))
             case events_pb.JobPickedUp() | events_pb.StopReported() if body.job_id in self.jobs:
                 yield from self._report(body)
+            case events_pb.ReadyReported() if body.plan and body.job_id in self.held_by:
+                self.plans[self.held_by[body.job_id]] = list(body.plan)
             case events_pb.ReservationAnswered() if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
                 self.reserved_by[body.job_id] = body.courier_id
                 yield from self._overlaps(body.job_id)

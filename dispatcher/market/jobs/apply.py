@@ -186,6 +186,8 @@ def ready_reported(state: MarketState, event: Event) -> None:
         number = state.courier_index[job.courier_id]
         seen_us = state.columns.position_us.item(number)
         here = state.columns.last_point(number) if seen_us > clock.position_us else clock.position
+        if body.plan:
+            plans.replace_plan(state, courier, body.plan)
         plans.update_etas(state, courier, here, etas.leaves_us(state, courier, seen_us))
         update_plan_columns(state, courier)
 

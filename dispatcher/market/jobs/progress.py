@@ -18,7 +18,7 @@ from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, r
 from dispatcher.market.jobs.loads import last_handover, part_of_courier
 from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.proofs import check_proof
-from dispatcher.market.jobs.readiness import answerable_from_us, pay_for_pickup_wait
+from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
@@ -163,7 +163,8 @@ def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: i
     """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
 
     Waiting counts from the reported arrival, without the time that a tariff's rate per minute covers already. A client
-    never pays for the time before their window, for the market's estimate, nor at a handover.
+    never pays for the time before their window, for the market's estimate, nor at a handover. The platform pays once
+    for a minute in which the courier waits for several pickups.
     """
     arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
     if not arrived_us:
@@ -177,6 +178,8 @@ def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: i
         (event.pay_waiting, pay, arrived_us),
     ):
         counts_us = _ordered_until_us(state, job, number, from_us) if tariff and tariff.per_minute else from_us
+        if tariff and tariff is pay and number == FIRST and not event.fare_waiting.minor_units:
+            counts_us += already_paid_us(state, job, tariff, counts_us)
         if (found := waiting(tariff, policy.currency_code, counts_us, ended_us)) is not None:
             line.CopyFrom(found)
     return bool(event.fare_waiting.minor_units or event.pay_waiting.minor_units)

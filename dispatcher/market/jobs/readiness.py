@@ -6,11 +6,14 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.core.times import SECOND, micros, set_time, span
+from dispatcher.market.changes.plans import changed_plan
+from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import FIRST, is_open, progress_of, ready_us, wanted_us
+from dispatcher.market.jobs.stops import FIRST, StopKey, is_open, key_of, plan_stop, progress_of, ready_us, wanted_us
+from dispatcher.money.prices import WAITING
 from dispatcher.money.tariffs import tariff_for
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -35,7 +38,10 @@ def report_ready(state: MarketState, command: commands.ReportReady, now_us: int,
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     at_us = now_us if command.ready_us is None else max(command.ready_us, micros(job.place_time))
     earliest_us = wanted_us(job) - MOST_MOVED_US
-    latest_us = min(max(wanted_us(job), now_us) + MOST_MOVED_US, max(state.visit(job.job_id, FIRST).before_us, now_us))
+    # Repeated reports must not keep a courier waiting without end.
+    since_us = micros(job.assign_time) if job.state in lifecycle.HELD else now_us
+    closes_us = state.visit(job.job_id, FIRST).before_us
+    latest_us = max(min(max(wanted_us(job), since_us) + MOST_MOVED_US, closes_us), now_us)
     if not earliest_us <= at_us <= latest_us:
         side, bound_us = ("before", earliest_us) if at_us < earliest_us else ("after", latest_us)
         text = f"must not be {side} {moment_text(bound_us, state.time_zone)}: move the pickup further with QuoteChange"
@@ -44,7 +50,20 @@ def report_ready(state: MarketState, command: commands.ReportReady, now_us: int,
     reported.job_id, reported.reporter_id, reported.role = job.job_id, command.reporter_id, command.role
     reported.is_ready = at_us <= now_us
     set_time(reported.ready_time, at_us)
+    if job.state in lifecycle.HELD:
+        reported.plan.extend(map(plan_stop, _new_order(state, job, at_us, now_us)))
     return job.job_id
+
+
+def _new_order(state: MarketState, job: job_pb.Job, at_us: int, now_us: int) -> list[StopKey]:
+    """Return the stops of a job's courier, if other jobs need a new order when the goods are ready at ``at_us``."""
+    courier = state.couriers[job.courier_id]
+    if len(courier.job_ids) == 1:
+        return []
+    reported = copied(job)
+    set_time(reported.ready_time, at_us)
+    stops = [key_of(stop) for stop in changed_plan(state, job, reported, PositionDelta.none(), now_us).stops]
+    return [] if stops == [key_of(stop) for stop in courier.plan] else stops
 
 
 def answerable_from_us(job: job_pb.Job) -> int:
@@ -68,3 +87,14 @@ def pay_for_pickup_wait(state: MarketState, job: job_pb.Job) -> policy_pb.Tariff
         tariff = copied(tariff)
         tariff.ClearField("waiting_free")
     return tariff
+
+
+def already_paid_us(state: MarketState, job: job_pb.Job, tariff: policy_pb.Tariff, from_us: int) -> int:
+    """Return how much of the wait at a pickup since ``from_us`` the courier's other jobs have paid at this tariff."""
+    paid_us = 0
+    for other in (state.jobs[job_id] for job_id in state.couriers[job.courier_id].job_ids):
+        shared_us = progress_of(other)[FIRST].ended_us - from_us - span(tariff.waiting_free)
+        if shared_us > 0 and tariff.waiting_per_minute:
+            amount = sum(line.minor_units for line in other.pay.lines if line.kind == WAITING)
+            paid_us += min(shared_us, amount * 60 * SECOND // tariff.waiting_per_minute)
+    return paid_us

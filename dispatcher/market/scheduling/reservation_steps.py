@@ -86,6 +86,8 @@ class ReservationStep:
                 end(job, events_pb.RESERVATION_END_NOT_CONFIRMED, self.drafts)
             case job_pb.RESERVATION_STATE_CONFIRMED:
                 self._begin_in_time()
+            case _ if self.now_us >= self.state.queue_moment(job):
+                pass  # the job joins the queue anyway, for example because its goods are ready early
             case _ if scheduling.HasField("offer_ahead") and self.now_us < last_offer_us(self.state.policy, job):
                 self._offer_ahead()
             case _:
@@ -127,8 +129,6 @@ class ReservationStep:
         """Queue the job once the time left until the pickup is down to the expected wait plus the policy's slack."""
         state, job = self.state, self.job
         matching = state.policy.matching
-        if self.now_us >= state.queue_moment(job):
-            return  # the job joins the queue anyway
         if not matching.scheduling.HasField("eta_lead"):
             self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
             return

@@ -166,3 +166,47 @@ def test_a_reserved_delivery_keeps_its_courier_after_a_report(in_s: int | None) 
     until_pickup(bench, 0)
     assert (bench.state(), bench.job().courier_id) == ("ASSIGNED", "bo")
     check(bench)
+
+
+def with_bundle(**order: object) -> Bench:
+    """Return a market whose courier has accepted "other" and "job" together, at one shop."""
+    bench = Bench(policy.load("delivery"))
+    bench.online()
+    for job_id in "other", "job":
+        bench.place(job_id, kind=DELIVERY, **order)
+    bench.wait(720)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    return bench
+
+
+def test_a_postponed_pickup_neither_delays_other_jobs_nor_keeps_the_courier_for_ever() -> None:
+    bench = with_bundle()
+    report(bench, 3000)
+    plan = queries.courier(bench.market, "bo").plan
+    assert [stop.job_id for stop in plan] == ["other", "other", "job", "job"]
+    assert micros(plan[1].expected_time) < micros(bench.job("other").promise_time)
+    check(bench)
+    bench.wait(2900)
+    with pytest.raises(InvalidField, match="QuoteChange"):
+        report(bench, 3000)
+
+
+@pytest.mark.parametrize(("order", "paid_min"), [({}, 12), ({"pickup_after": timestamp(START + 720 * SECOND)}, 7)])
+def test_a_wait_for_several_orders_is_paid_once(order: dict[str, object], paid_min: int) -> None:
+    bench = with_bundle(**order)
+    for job_id in "other", "job":
+        bench.progress("ARRIVED", job_id)
+    for job_id, waits_s in ("other", 600), ("job", 120):
+        bench.wait(waits_s)
+        bench.progress("PICKED_UP", job_id)
+    assert waiting(bench.job("other").pay) + waiting(bench.job().pay) == 25 * paid_min
+    check(bench)
+
+
+def test_a_scheduled_delivery_that_is_ready_early_is_not_also_offered_for_reservation() -> None:
+    bench = Bench(scheduling('confirm_before = "1800s"'))
+    bench.online()
+    bench.place(kind=DELIVERY, pickup_after=timestamp(START + 3590 * SECOND))
+    report(bench)
+    assert [event.WhichOneof("body") for event in bench.wait(0)] == ["job_queued"]
