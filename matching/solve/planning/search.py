@@ -31,8 +31,8 @@ from matching.solve.single import min_cost_flow
 MOST_JOBS = 6
 # A step tries about this many couriers for each job.
 COURIERS_TRIED = 8
-# The search ends after this many steps in a row that save less than LEAST_SAVING_S.
-PATIENCE, LEAST_SAVING_S = 4, 1.0
+# The search ends after this many steps in a row that save less than LEAST_SAVING_S for each job.
+PATIENCE, LEAST_SAVING_S = 4, 0.5
 # The share of the routes that give a job away in an exchange.
 EXCHANGED_SHARE = 0.7
 # One step ruins a place for every JOBS_PER_RUIN jobs, at most MOST_RUINS. A ruin has 3 to LARGEST_RUIN jobs.
@@ -113,7 +113,8 @@ class RouteSearch:
         self._recreate(plan, np.flatnonzero(plan.courier == MISSING), plan.courier)
         idle_steps, steps = 0, cycle([self._exchanged, self._tails_exchanged, self._recreated])
         while idle_steps < PATIENCE and not self._costs.budget.is_spent:
-            idle_steps = 0 if self._keep_better(plan, next(steps)(plan)) >= LEAST_SAVING_S else idle_steps + 1
+            saved_s = self._keep_better(plan, next(steps)(plan))
+            idle_steps = 0 if saved_s >= LEAST_SAVING_S * planned.size else idle_steps + 1
         return plan
 
     def _carried(self, planned: Ints) -> Plan:
@@ -154,10 +155,9 @@ class RouteSearch:
         if not owner.size:
             return changed
         # A tail is tried with the couriers of its first job.
-        tail_of = np.full(plan.courier.size, MISSING)
-        tail_of[routes[cut[owner], owner] // 2] = owner
-        tail, courier = tail_of[self._job], self._courier
-        fits = (tail != MISSING) & ((cut - costs.accepted_length)[courier] + (length - cut)[tail] <= 2 * MOST_JOBS)
+        job, courier = self._pairs(routes[cut[owner], owner] // 2, plan.courier)
+        tail = plan.courier[job]
+        fits = (cut - costs.accepted_length)[courier] + (length - cut)[tail] <= 2 * MOST_JOBS
         tail, courier = tail[fits], courier[fits]
         source = np.clip(place - cut[courier] + cut[tail], 0, len(routes) - 1)
         tried = np.where(place < cut[courier], routes[:, courier], routes[source, tail])
