@@ -25,6 +25,7 @@ from dispatcher.market.engine.updates import (
     update_plan_columns,
 )
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.estimates import follow_ready_time, reported_delay_us
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
 from dispatcher.market.jobs.loads import last_handover
 from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
@@ -172,7 +173,9 @@ def ready_reported(state: MarketState, event: Event) -> None:
     """Record when the goods are ready, and update the job's place in the queue or in its courier's plan."""
     body = event.ready_reported
     job = job_to_change(state, body.job_id, event)
+    earlier_delay_us = reported_delay_us(state, job)
     job.ready_time.CopyFrom(body.ready_time)
+    follow_ready_time(state, job, earlier_delay_us)
     job.ready_report_time.CopyFrom(event.time)
     state.itineraries.pop(job.job_id, None)
     if job.job_id in state.queue:

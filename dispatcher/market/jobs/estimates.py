@@ -9,7 +9,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.arrivals import Order
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.promises import trip_of, windows_allow_us
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, deadline_us
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, deadline_us, unreported_ready_us
 from gig.v1 import job_pb2 as job_pb
 
 # The range of an estimate leaves out this share of the arrivals at each end.
@@ -52,22 +52,47 @@ def move_arrival(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_u
     if not job.HasField("arrival"):
         return
     rules = state.rules_of(job)
-    before, after = trip_of(job, rules), trip_of(changed, rules)
+    before, after = (trip_of(one, rules, unreported_ready_us(one)) for one in (job, changed))
     if before.times[FIRST].begun_us != after.times[FIRST].begun_us < now_us:
         after = trip_of(changed, rules, now_us)
     for field in _times(changed):
         set_time(field, micros(field) + after.times[LAST].begun_us - before.times[LAST].begun_us)
+    follow_ready_time(state, changed, reported_delay_us(state, job))
+
+
+def reported_delay_us(state: MarketState, job: job_pb.Job) -> int:
+    """Return how much the reported ready time delays the job's direct arrival; negative if the goods are early."""
+    if not job.HasField("ready_time"):
+        return 0
+    rules = state.rules_of(job)
+    return trip_of(job, rules).times[LAST].begun_us - trip_of(job, rules, unreported_ready_us(job)).times[LAST].begun_us
+
+
+def follow_ready_time(state: MarketState, job: job_pb.Job, earlier_delay_us: int) -> None:
+    """Move the median and the range to the job's present ready time. The promise stays.
+
+    ``earlier_delay_us``: the ``reported_delay_us`` that they include so far.
+    """
+    if job.HasField("arrival"):
+        later_us = reported_delay_us(state, job) - earlier_delay_us
+        for field in job.arrival.early_time, job.arrival.median_time, job.arrival.late_time:
+            set_time(field, micros(field) + later_us)
+
+
+def _promised_median_us(state: MarketState, job: job_pb.Job) -> int:
+    """Return the median without reports. The promise rests on it, so the market learns from its errors."""
+    return micros(job.arrival.median_time) - reported_delay_us(state, job)
 
 
 def await_arrival(state: MarketState, job: job_pb.Job) -> None:
     """Count a job that joins the queue with an estimate, unless it is counted already."""
     if job.HasField("arrival") and job.job_id not in state.arrivals.open:
-        state.arrivals.begin(job.job_id, _order(state, job, state.time_us), micros(job.arrival.median_time))
+        state.arrivals.begin(job.job_id, _order(state, job, state.time_us), _promised_median_us(state, job))
 
 
 def learn_arrival(state: MarketState, job: job_pb.Job) -> None:
     """Learn from an ended job, if its courier has completed the trip that was estimated."""
     if (order := state.arrivals.open.get(job.job_id)) is not None:
         is_delivered = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
-        counts = is_delivered and order.median_us == micros(job.arrival.median_time)
+        counts = is_delivered and order.median_us == _promised_median_us(state, job)
         state.arrivals.end(job.job_id, state.time_us, micros(job.end_time) if counts else None)

@@ -297,8 +297,11 @@ def is_estimated(job: job_pb.Job) -> bool:
 
 def ready_us(job: job_pb.Job) -> int:
     """Return when the pickup is expected to be possible: as last reported, or as estimated, or as ordered."""
-    if job.HasField("ready_time"):
-        return micros(job.ready_time)
+    return micros(job.ready_time) if job.HasField("ready_time") else unreported_ready_us(job)
+
+
+def unreported_ready_us(job: job_pb.Job) -> int:
+    """Return when the pickup was expected to be possible before any report: as estimated, or as ordered."""
     return micros(job.estimated_ready_time) if job.HasField("estimated_ready_time") else wanted_us(job)
 
 

@@ -109,7 +109,7 @@ def offer_made(body: events_pb.OfferMade, records: Records) -> None:
                 offered.trip_distance_metres,
                 offered.pay.total.minor_units - surge_of(offered.pay),
             )
-        job.free_waiting_us = span(offered.waiting.free) if offered.waiting.per_minute else None
+        job.free_waiting_us, job.waiting_per_minute = span(offered.waiting.free), offered.waiting.per_minute
         job.offers[offer.offer_id], pickup_metres = pickup_metres, 0
 
 
@@ -157,8 +157,16 @@ def job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
     courier = move_to_phase(records, body.courier_id, body.job_id, ON_JOB, job.picked_up_us)
     records.work.metres[EN_ROUTE] += job.pickup_metres
     courier.metres += job.pickup_metres
-    free_us = job.free_waiting_us
-    courier.time.unpaid_waiting_us += job.at_pickup_us if free_us is None else min(job.at_pickup_us, free_us)
+    courier.time.unpaid_waiting_us += _unpaid_waiting_us(job, body.pay_waiting.minor_units)
+
+
+def _unpaid_waiting_us(job: LiveJob, pay: int) -> int:
+    """Return the unpaid part of the wait at the pickup. ``pay`` for it can also cover the tariff's free minutes."""
+    if not job.waiting_per_minute:
+        return job.at_pickup_us
+    # Pay is rounded, so it is short by less than one minor unit.
+    paid_us = (pay + 1) * 60 * SECOND // job.waiting_per_minute
+    return 0 if pay and paid_us >= job.at_pickup_us else min(job.at_pickup_us, job.free_waiting_us)
 
 
 def job_completed(body: events_pb.JobCompleted, records: Records) -> None:

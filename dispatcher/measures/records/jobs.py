@@ -26,7 +26,7 @@ class LiveJob:
     - ``offers``: the distance to the pickup by open offer; 0 for all but the first job of an offer.
     - ``offer_id``, ``pickup_metres``: the accepted offer and its distance to the pickup.
     - ``base_pay``: pay without surge. ``surge_fare``, ``surge_pay``: the amounts that surge adds to fare and pay.
-    - ``free_waiting_us``: the unpaid part of waiting at the pickup, or None if no waiting is paid.
+    - ``free_waiting_us``, ``waiting_per_minute``: the offer's terms for waiting; 0 if no waiting is paid.
     - ``expected_pickup_us``, ``expected_dropoff_us``: the ETAs at acceptance; 0 if not known.
     - ``promise_us``, ``promise_probability``: the market's learned promise; 0 without one.
     - ``to_pickup_us``, ``at_pickup_us``: the time that the courier spent on the job before the pickup.
@@ -47,7 +47,8 @@ class LiveJob:
     offered_us: int = 0
     offers: dict[str, int] = field(default_factory=dict)
     courier_id: str = ""
-    free_waiting_us: int | None = None
+    free_waiting_us: int = 0
+    waiting_per_minute: int = 0
     expected_pickup_us: int = 0
     expected_dropoff_us: int = 0
     promise_us: int = 0

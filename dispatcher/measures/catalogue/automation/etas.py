@@ -155,4 +155,4 @@ def promise_hit_rate(reading: Reading) -> Value:
     """How often the market's learned promise holds. A deadline that the client has set does not count here."""
     promises = reading[Promises]
     jobs = promises.kept + promises.missed
-    return {"hit rate": ratio(promises.kept, jobs), "published": ratio(promises.probabilities, jobs), "jobs": jobs}
+    return {"hit rate": ratio(promises.kept, jobs), "published rate": ratio(promises.probabilities, jobs), "jobs": jobs}

@@ -69,7 +69,7 @@ def test_the_hit_rate_counts_the_promise_of_the_market_and_not_the_deadline_of_t
     assert bench.job("late").promise_time == deadline
     bench.online("cy")
     bench.serve("early", "cy")
-    assert promise_hit_rate(reading_of(bench.log)) == {"hit rate": 0.5, "published": 0.9, "jobs": 2}
+    assert promise_hit_rate(reading_of(bench.log)) == {"hit rate": 0.5, "published rate": 0.9, "jobs": 2}
 
 
 def test_a_slow_job_delays_the_next_estimate_but_less_that_of_tomorrow() -> None:

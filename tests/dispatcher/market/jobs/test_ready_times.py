@@ -10,6 +10,7 @@ from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
+from dispatcher.measures.report import reading_of
 from gig.v1 import job_pb2, job_service_pb2, types_pb2
 from tests.support.kit import HERE, START, Bench, LatLng, north
 from tests.support.market.changes import accept, quote
@@ -24,6 +25,7 @@ def market(fixed: bool = False) -> Bench:
     chosen = policy.load("plain")
     chosen.matching.lead_time.seconds = 2400
     chosen.fares[1].waiting_per_minute, chosen.fares[1].waiting_free.seconds = 30, 180
+    chosen.matching.promise.probability = 0.9
     estimates = chosen.jobs.estimates
     estimates.preparation.seconds, estimates.fixed_preparation, estimates.stop_durations = 600, fixed, True
     bench = Bench(chosen)
@@ -100,6 +102,7 @@ def test_the_platform_pays_a_courier_who_waits_for_its_estimate(waits_s: int, cl
     job = deliver(bench, "job", waits_s)
     assert waiting(job.pay) > 0
     assert bool(waiting(job.fare)) == client_pays
+    assert reading_of(bench.log).records.couriers["bo"].time.unpaid_waiting_us == 0
     check(bench)
 
 
@@ -119,6 +122,21 @@ def test_a_report_moves_the_plan_without_a_new_price_or_consent(order, in_s, by,
     check(bench)
 
 
+@pytest.mark.parametrize("order", [{}, {"pickup_after": timestamp(START + 600 * SECOND)}])
+def test_reports_move_the_estimated_arrival_but_neither_its_promise_nor_what_the_market_learns(order) -> None:
+    reporting, silent = market(), market()
+    assign(reporting, **order)
+    quoted_us = micros(assign(silent, **order).arrival.median_time)
+    for in_s in 2400, 60, 1500:
+        arrival = report(reporting, in_s).arrival
+        assert micros(arrival.median_time) == quoted_us + (in_s - 600) * SECOND
+        assert arrival.promise_time == silent.job().arrival.promise_time
+    for bench in reporting, silent:
+        deliver(bench, "job", 1500)
+    assert reporting.market.snapshot().arrivals == silent.market.snapshot().arrivals
+    check(reporting)
+
+
 def test_a_scheduled_delivery_that_is_ready_early_joins_the_queue() -> None:
     bench = market()
     bench.place(kind=DELIVERY, pickup_after=timestamp(START + 3000 * SECOND))
@@ -132,10 +150,14 @@ def test_a_scheduled_delivery_that_is_ready_early_joins_the_queue() -> None:
 
 
 def test_a_changed_pickup_time_replaces_estimate_and_report() -> None:
-    bench = market()
+    bench, pickup = market(), timestamp(START + 900 * SECOND)
     bench.place(kind=DELIVERY)
-    report(bench, 300)
-    job = accept(bench, quote(bench, pickup=job_service_pb2.Pickup(after=timestamp(START + 900 * SECOND))))
+    report(bench, 3000)
+    job = accept(bench, quote(bench, pickup=job_service_pb2.Pickup(after=pickup)))
+    ordered_so = market().place(kind=DELIVERY, pickup_after=pickup)
+    for field in "median_time", "promise_time":
+        expected_us = micros(getattr(ordered_so.arrival, field))
+        assert micros(getattr(job.arrival, field)) == pytest.approx(expected_us, abs=60 * SECOND)
     assert not job.HasField("estimated_ready_time")
     assert not job.HasField("ready_time")
 
