@@ -29,6 +29,8 @@ SERVICE_UNITS = {
     "wait_p50_s": "s",
     "wait_p90_s": "s",
     "wait_p99_s": "s",
+    "to_door_mean_s": "s",
+    "late_share": "ratio",
 }
 FAMILY_OF = {measure.name: measure.family.value for measure in CATALOGUE}
 

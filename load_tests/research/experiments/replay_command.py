@@ -115,7 +115,16 @@ TimeZone = Annotated[
     str | None,
     typer.Option(help="For --daily: the time zone of the days.", show_default="that of the city's records, else UTC"),
 ]
-HEADLINES = ("service_rate", "wait_mean_s", "wait_p90_s", "Hourly earnings, online: mean", "Utilisation: all")
+HEADLINES = (
+    "service_rate",
+    "wait_mean_s",
+    "wait_p90_s",
+    "to_door_mean_s",
+    "late_share",
+    "Hit rate of promises: hit rate",
+    "Hourly earnings, online: mean",
+    "Utilisation: all",
+)
 
 
 def replay(
@@ -235,8 +244,9 @@ def _print_findings(experiment: Experiment, findings: Findings, out: Path) -> No
     for name in HEADLINES:
         of_name = results.filter(pl.col("measure") == name)
         means = dict(of_name.group_by("policy").agg(pl.col("value").mean()).iter_rows())
-        label = f"{measure_text(name)} ({of_name['unit'][0]})" if of_name.height else measure_text(name)
-        table.add_row(label, *(number(means.get(variant.label)) for variant in experiment.variants))
+        if any(mean is not None for mean in means.values()):
+            label = f"{measure_text(name)} ({of_name['unit'][0].partition(',')[0]})"
+            table.add_row(label, *(number(means.get(variant.label)) for variant in experiment.variants))
     print_table(table)
     for reason, count in findings.refused.items():
         typer.echo(f"Requests refused, {reason}: {count:,}")

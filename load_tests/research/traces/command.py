@@ -182,7 +182,7 @@ def _print_description(description: dict[str, Any]) -> None:
     for name in ("from", "until"):
         if description[name]:
             table.add_row(name, f"{description[name][:19]} UTC")
-    for name in ("kinds", "recorded_states", "offers"):
+    for name in ("kinds", "stated", "recorded_states", "offers"):
         if description[name]:
             table.add_row(
                 name.replace("_", " "), ", ".join(f"{key} {count:,}" for key, count in description[name].items())

@@ -97,10 +97,11 @@ def describe(source: Source, zones: Box | None = None) -> dict[str, Any]:
     box = np.array([np.inf, np.inf, -np.inf, -np.inf])
     pickups: list[Floats] = [np.zeros((0, 2), np.float32)]
     recorded: dict[str, list[Floats]] = {}
-    states, implausible = Counter[str](), Counter[str]()
+    states, implausible, stated = Counter[str](), Counter[str](), Counter[str]()
     for table in source.batches:
         kinds.update(_counts(table["kind"]))
         states.update(_counts(table["recorded_state"].drop_null()))
+        stated.update(_stated(table, "pickup_after", "dropoff_before"))
         at = table["request_time"]
         hours += np.bincount(pc.hour(at).to_numpy(), minlength=24)
         days.update(_counts(pc.strftime(at, format="%Y-%m-%d")))
@@ -141,7 +142,13 @@ def describe(source: Source, zones: Box | None = None) -> dict[str, Any]:
         "shift_hours": _distribution(_seconds(shifts["online_time"], shifts["offline_time"]) / 3600),
         "offers": dict(_counts(offers["outcome"])),
         "stops": source.stops().num_rows,
+        "stated": dict(stated) | _stated(shifts, "speed_mps", "capacity"),
     }
+
+
+def _stated(table: pa.Table, *columns: str) -> dict[str, int]:
+    """Return how many rows have a value, for each of the columns that has any."""
+    return {name: count for name in columns if (count := table.num_rows - table[name].null_count)}
 
 
 def _counts(column: pa.ChunkedArray) -> dict[str, int]:

@@ -27,6 +27,8 @@ _SERVICE = {
     "wait_p50_s": "Wait for pickup: median",
     "wait_p90_s": "Wait for pickup: 90th percentile",
     "wait_p99_s": "Wait for pickup: 99th percentile",
+    "to_door_mean_s": "From request to drop-off: mean",
+    "late_share": "Missed deadlines",
 }
 
 

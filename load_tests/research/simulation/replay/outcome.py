@@ -16,6 +16,7 @@ from dispatcher.core.times import SECOND, micros
 from dispatcher.log.files import write_event
 from dispatcher.market import queries
 from dispatcher.market.engine.market import Market
+from dispatcher.market.jobs.stops import NEVER, deadline_us
 from dispatcher.measures import CATALOGUE, Measures, Reading
 from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
@@ -78,6 +79,9 @@ class Record:
     events: int = 0
     states: Counter[str] = field(default_factory=Counter)
     waits_s: array[float] = field(default_factory=lambda: array("f"))
+    total_to_door_s: float = 0.0
+    # Requests with a deadline of their client, by whether they were completed in time.
+    in_time: Counter[bool] = field(default_factory=Counter)
     measures: Measures = field(default_factory=Measures)
     _hash: Any = field(default_factory=hashlib.sha256)
     _jobs: dict[str, list[Any]] = field(default_factory=lambda: {name: [] for name in JOBS.names})
@@ -103,6 +107,10 @@ class Record:
         wait = _wait_s(job) if job.HasField("pickup_time") else None
         if state == "completed" and wait is not None:
             self.waits_s.append(wait)
+        if state == "completed":
+            self.total_to_door_s += (micros(job.end_time) - micros(job.place_time)) / SECOND
+        if (due_us := deadline_us(job)) != NEVER:
+            self.in_time[state == "completed" and micros(job.end_time) <= due_us] += 1
         if self.keeps_jobs:
             self._add_job_row(job, state, wait)
 
@@ -159,7 +167,10 @@ class Record:
         return table_of_rows(COURIERS, rows)
 
     def service(self) -> dict[str, float | None]:
-        """Return the quality of service: shares of all requests that ended, and waits in seconds."""
+        """Return the quality of service: shares of all requests that ended, and times in seconds.
+
+        ``late_share`` is a share of the requests with a deadline, and includes those that were not completed.
+        """
         ended, completed = sum(self.states.values()), self.states["completed"]
         return {
             "requests": ended,
@@ -167,6 +178,8 @@ class Record:
             "cancelled_share": self.states["cancelled"] / ended if ended else None,
             "expired_share": self.states["expired"] / ended if ended else None,
             **_waits(np.array(self.waits_s, np.float64)),
+            "to_door_mean_s": self.total_to_door_s / completed if completed else None,
+            "late_share": self.in_time[False] / self.in_time.total() if self.in_time else None,
         }
 
 

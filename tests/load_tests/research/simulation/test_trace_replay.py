@@ -115,6 +115,20 @@ def test_a_log_replayed_under_its_own_policy_is_similar(log_trace: Trace) -> Non
     assert record.service()["wait_mean_s"] == pytest.approx(waited.mean(), rel=0.15)
 
 
+def test_a_replay_reports_the_missed_deadlines_of_a_trace(tmp_path: Path) -> None:
+    order = "2026-05-01T11:00:00Z,52.52,13.40,52.53,13.40,delivery"
+    (tmp_path / "day.csv").write_text(
+        "request_time,pickup_latitude,pickup_longitude,dropoff_latitude,dropoff_longitude,kind,dropoff_before\n"
+        f"{order},2026-05-01T11:01:00Z\n{order},2026-05-01T13:00:00Z\n{order},\n"
+    )
+    trace = read_trace(tmp_path / "day.csv")
+    _, record, _ = replayed(trace, policies.load("delivery"), settings.load("fixed"))
+    took_s = [(job["end_time"] - job["request_time"]).total_seconds() for job in record.jobs().to_pylist()]
+    service = record.service()
+    assert (service["service_rate"], service["late_share"]) == (1, 0.5)
+    assert service["to_door_mean_s"] == pytest.approx(np.mean(took_s))
+
+
 def test_travel_times_are_estimated_from_recorded_trips(log_trace: Trace, day: Trace) -> None:
     fitted, assumed = travel_of(log_trace), travel_of(day)
     assert fitted.circuity == pytest.approx(assumed.circuity, rel=0.01)
