@@ -122,10 +122,11 @@ def _arrival(job: job_pb.Job, people: NamedPeople) -> str:
     if not job.HasField("arrival"):
         return ""
     arrival, moment = job.arrival, people.moment
+    early_us, median_us, late_us = map(micros, (arrival.early_time, arrival.median_time, arrival.late_time))
     return (
-        f" The estimated arrival is {moment(arrival.median_time)} ({moment(arrival.early_time)} to "
-        f"{moment(arrival.late_time)}), and by {moment(arrival.promise_time)} with a probability of "
-        f"{100 * arrival.probability:g} %."
+        f" The estimated arrival is {moment(arrival.median_time)}, up to {duration_text(median_us - early_us)} earlier "
+        f"or {duration_text(late_us - median_us)} later. The market promises it by {moment(arrival.promise_time)}, "
+        f"with a probability of {100 * arrival.probability:g} %."
     )
 
 
@@ -136,8 +137,9 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
         sentence += f", for {people.moment(job.spec.pickup_after)}"
     if job.HasField("estimated_ready_time"):
         sentence += f". The market expects the goods to be ready at {people.moment(job.estimated_ready_time)}"
-    if job.HasField("promise_time"):
-        sentence += f". The promised arrival is {people.moment(job.promise_time)}"
+    if job.HasField("promise_time") and job.promise_time != job.arrival.promise_time:
+        what = "client's deadline" if job.HasField("arrival") else "promised arrival"
+        sentence += f". The {what} is {people.moment(job.promise_time)}"
     return f"{sentence}.{_arrival(job, people)}"
 
 

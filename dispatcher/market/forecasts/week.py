@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 
 from dispatcher.core.errors import NotFound
+from dispatcher.core.formatting import shortened
 from dispatcher.core.times import SECOND, duration, span, timestamp
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.model import couriers_needed, forecast
@@ -37,7 +38,8 @@ def week_ahead(state: MarketState, request: pb.GetForecastRequest, now_us: int) 
     for row in (-totals).argsort(kind="stable").tolist():
         rows[_area_of(expected.places[row])].append(row)
     if request.area and request.area not in rows and request.area not in state.zones.district_names:
-        raise NotFound("area", request.area)
+        text = f"there is no area {shortened(request.area)!r}: ask for the whole market to get a list of its areas"
+        raise NotFound("area", request.area, text)
     largest = sorted(rows, key=lambda name: -totals[rows[name]].sum())[:MAX_AREAS]
 
     response = pb.GetForecastResponse(
