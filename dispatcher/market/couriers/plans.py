@@ -13,7 +13,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.loads import Amounts, load_changes
 from dispatcher.market.jobs.promises import limits_us, ride_limit_us
 from dispatcher.market.jobs.schedule import Times, driving_us, in_one_visit, schedule
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, StopKey, is_open, key_of, proof_of
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, StopKey, is_open, key_of, progress_of, proof_of
 from dispatcher.market.travel.speeds import pace_of
 from geo.units import Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -89,6 +89,16 @@ def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, le
 def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
     """Return when the courier is expected to leave a stop of their plan, in market time."""
     return micros(stop.expected_time) + state.visit(*key_of(stop)).stay_us
+
+
+def overdue_stop(state: MarketState, courier: courier_pb.Courier, by_us: int) -> job_pb.PlanStop | None:
+    """Return the next stop that needs a report, if the courier should have left it by ``by_us`` (market time)."""
+    # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
+    if not (plan := courier.plan) or (stop := plan[0]).expected_time.seconds > by_us // SECOND:
+        return None
+    if not progress_of(state.jobs[stop.job_id])[key_of(stop).number].arrived_us:
+        stop = plan[optional_stops(state, plan)]
+    return stop if left_us(state, stop) <= by_us else None
 
 
 def rows_of(state: MarketState, number: int) -> Floats:

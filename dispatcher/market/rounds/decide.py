@@ -22,7 +22,7 @@ from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.stops import key_of
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, withdrawal
-from dispatcher.market.rounds.problem import Round, problem_of, revisable, supply, with_offered
+from dispatcher.market.rounds.problem import Round, problem_of, revisable, supply, with_offered, with_overdue
 from dispatcher.market.rounds.state import QueuedJob
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
@@ -49,7 +49,7 @@ def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside:
         return None
     moved = moved.without(set_aside.absent)
     queue = _backed_first(state, with_offered(state, offers, waiting), now_us)
-    problem = problem_of(state, numbers, sharing, moved, now_us, queue, offers)
+    problem = with_overdue(problem_of(state, numbers, sharing, moved, now_us, queue, offers), state, numbers, now_us)
     if problem.solver is Solver.ROUTE_SEARCH:
         problem = replace(problem, expiring=_expiring(state, queue, now_us))
     plans = {

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from functools import lru_cache
 from typing import Any
 
@@ -11,6 +11,7 @@ import numpy as np
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.times import SECOND, span
+from dispatcher.market.couriers.plans import left_us, overdue_stop
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
@@ -156,6 +157,22 @@ def problem_of(
         planned=_planned(state, queue, numbers),
         **_rules(state.policy.matching.SerializeToString()),
     )
+
+
+def with_overdue(problem: Problem, state: MarketState, numbers: Ints, now_us: int) -> Problem:
+    """Return the problem of a round, in which each courier with jobs starts as much later as they are overdue.
+
+    Otherwise a courier who makes no progress would seem nearly done in every round. Only the present stop counts, so
+    the delay ends with the next reported step. Checks of plans that a person asks for do not add it.
+    """
+    matching, columns = state.policy.matching, state.columns
+    if not matching.HasField("overdue_after") or not (busy := columns.jobs[numbers].nonzero()[0]).size:
+        return problem
+    by_us, starts_in_s = now_us - span(matching.overdue_after), problem.couriers.starts_in_s.copy()
+    for index, number in zip(busy.tolist(), numbers[busy].tolist(), strict=True):
+        if (stop := overdue_stop(state, state.couriers[columns.ids[number]], by_us)) is not None:
+            starts_in_s[index] += (by_us - left_us(state, stop)) / SECOND
+    return replace(problem, couriers=replace(problem.couriers, starts_in_s=starts_in_s))
 
 
 @lru_cache(maxsize=256)

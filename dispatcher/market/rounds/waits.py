@@ -10,14 +10,14 @@ from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market.clients.limits import yielding_jobs
 from dispatcher.market.couriers.disclosure import coarse_couriers
-from dispatcher.market.couriers.plans import left_us, optional_stops
+from dispatcher.market.couriers.plans import left_us, overdue_stop
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import NEVER, key_of, progress_of, stop_text
+from dispatcher.market.jobs.stops import NEVER, key_of, stop_text
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
-from dispatcher.market.rounds.problem import problem_of, revisable, supply
+from dispatcher.market.rounds.problem import problem_of, revisable, supply, with_overdue
 from dispatcher.market.rounds.state import job_row
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -48,7 +48,7 @@ def explain_wait(
     removed = {EligibilityFilter.POSITION: stale} if stale else {}
     if numbers.size:
         rows = {job_id: job_row(job, state.job_rules, state.zones)}
-        problem = problem_of(state, numbers, sharing, moved, now_us, rows)
+        problem = with_overdue(problem_of(state, numbers, sharing, moved, now_us, rows), state, numbers, now_us)
         if for_client:
             problem = replace(problem, couriers=coarse_couriers(state, problem.couriers))
         candidates = eligible_pairs(problem)
@@ -72,7 +72,8 @@ def problem_of_pair(state: MarketState, job_id: str, courier_id: str, moved: Pos
     numbers, sharing = supply(state, revisable(state), now_us)
     alone = numbers == number
     rows = {job_id: job_row(state.job(job_id), state.job_rules, state.zones)}
-    return problem_of(state, numbers[alone], sharing[alone], moved, now_us, rows)
+    problem = problem_of(state, numbers[alone], sharing[alone], moved, now_us, rows)
+    return with_overdue(problem, state, numbers[alone], now_us)
 
 
 def _sentence(considered: int, eligible: int, removed: Mapping[EligibilityFilter, int]) -> str:
@@ -120,22 +121,14 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
     for job_id, since_us in unreachable.since_us.items():
         if job_id in state.queue and now_us - since_us >= limit_us:
             yield StuckJob(job_id, since_us, _no_courier_sentence(state, state.jobs[job_id], since_us, now_us))
-    late_s = (now_us - LATE_US) // SECOND
     for courier_id, courier in state.couriers.items():
-        # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
-        if (plan := courier.plan) and (stop := plan[0]).expected_time.seconds <= late_s:
-            if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
-                continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
-            if not progress_of(state.jobs[stop.job_id])[key_of(stop).number].arrived_us:
-                stop = plan[optional_stops(state, plan)]
-            expected_us = left_us(state, stop)
-            if now_us - expected_us >= LATE_US:
-                where = stop_text(key_of(stop).number)
-                yield StuckJob(
-                    stop.job_id,
-                    expected_us,
-                    _no_progress_sentence(stop.job_id, courier_id, where, now_us - expected_us),
-                )
+        if (stop := overdue_stop(state, courier, now_us - LATE_US)) is None:
+            continue
+        if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
+            continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
+        expected_us, where = left_us(state, stop), stop_text(key_of(stop).number)
+        sentence = _no_progress_sentence(stop.job_id, courier_id, where, now_us - expected_us)
+        yield StuckJob(stop.job_id, expected_us, sentence)
 
 
 def _no_courier_sentence(state: MarketState, job: job_pb.Job, since_us: int, now_us: int) -> str:

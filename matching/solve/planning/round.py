@@ -8,7 +8,7 @@ import numpy as np
 
 from geo.units import Bools, Ints
 from matching.edges.costs import unmatched_cost
-from matching.edges.graph import Candidates, first_of_each
+from matching.edges.graph import Candidates
 from matching.edges.routes import RoutedEdges
 from matching.problem import MISSING, Problem
 from matching.solve.candidates import NearestPairs, candidates_of, routed_pairs
@@ -18,8 +18,6 @@ from matching.solve.planning.search import Plan, RouteSearch, here_or_later, wit
 
 # The share of the remaining budget for the search. The rest is for the offers.
 SEARCH_SHARE = 0.8
-# A job that is ready waits at most this long for a busy courier while an eligible one has nothing to do.
-LONGEST_WAIT_S = 1800.0
 
 
 def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Candidates, Choice]:
@@ -36,8 +34,6 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
         search = RouteSearch(costs, candidates.job, candidates.courier, unmatched)
         plan = search.run(planned if problem.planned is None else problem.planned)
         planned, is_offered = plan.courier, _add_offers(costs, plan, routed.edges)
-        rescue = _rescues(problem, candidates, planned, is_offered)
-        planned[candidates.job[rescue]], is_offered[candidates.job[rescue]] = candidates.courier[rescue], True
     if is_offered.any():
         candidates = candidates_of(nearest.search, routed)
     choice = Choice(
@@ -48,19 +44,6 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
         cost_without_edge=unmatched,
     )
     return eligible, candidates, choice
-
-
-def _rescues(problem: Problem, candidates: Candidates, planned: Ints, is_offered: Bools) -> Ints:
-    """Return edges that give jobs which have waited too long to idle couriers without a plan, one each.
-
-    A courier who makes no progress seems to be nearly done in every round, so the search alone would wait for ever.
-    """
-    is_overdue = ~is_offered & (np.minimum(problem.jobs.age_s, -problem.jobs.ready_in_s) > LONGEST_WAIT_S)
-    is_unused = problem.couriers.idle & ~np.isin(np.arange(len(problem.couriers)), planned)
-    edges = np.flatnonzero(is_overdue[candidates.job] & is_unused[candidates.courier])
-    for group in candidates.job, candidates.courier:
-        edges = edges[first_of_each(1, group[edges], candidates.cost[edges])]
-    return edges
 
 
 def _edges(candidates: Candidates, offered_to: Ints) -> Ints:

@@ -67,3 +67,23 @@ def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: 
     bench.round()
     bench.answer(bench.job().offer_id, "far")
     assert bench.state() == "ASSIGNED"
+
+
+@pytest.mark.parametrize("is_pooled", [False, True])
+@pytest.mark.parametrize(("waited_s", "courier_id"), [(0, "bo"), (600, "bo"), (1_860, "far")])
+def test_a_ride_goes_to_a_courier_further_away_once_the_near_one_is_overdue(is_pooled, waited_s, courier_id) -> None:
+    chosen = policy.load("rides")
+    chosen.matching.forward.horizon.seconds, chosen.matching.sharing.under_way = 900, is_pooled
+    chosen.matching.promise.keep = False
+    bench = Bench(chosen)
+    bench.online()
+    bench.place("aboard", dropoff=north(2_000))
+    bench.round()
+    bench.answer(bench.job("aboard").offer_id)
+    bench.progress("ARRIVED", "aboard")
+    bench.progress("PICKED_UP", "aboard")
+    bench.wait(waited_s)
+    bench.online("far", north(5_500))
+    bench.place(pickup=north(2_000), dropoff=north(2_500))
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    assert queries.courier_id(bench.market, opened.numbers[solve(opened.problem).courier[0]]) == courier_id
