@@ -9,10 +9,12 @@ import numpy as np
 
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import micros
+from dispatcher.explain.languages import N_
 from dispatcher.explain.sentences import cost_comparison
 from dispatcher.market import Market, PositionDelta, Round, queries
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.rounds.decide import outcome
 from dispatcher.market.rounds.filter_counts import in_contract
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -23,12 +25,16 @@ from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
 from matching.filters.registry import FILTERS, EligibilityFilter
 from matching.solve.candidates import eligible_pairs
-from matching.solve.round import digest
+from matching.solve.round import digest, solve
 
 # Limit of listed rounds. A job that waits long can have hundreds.
 MAX_ROUNDS = 50
 
 STALE_POSITION = FILTERS[EligibilityFilter.POSITION].why_no_offer
+PLANNED_FOR_YOU = N_(
+    "The job was planned for you, but it was not yet time to leave. A plan can change until the offer."
+)
+PLANNED_FOR_ANOTHER = N_("You were compared, but the job was planned for another courier.")
 
 
 @dataclass(slots=True)
@@ -85,6 +91,8 @@ class Reruns:
             return "you were offered the job"
         if one.round_sequence in self.under_offer:
             return "the job already had an open offer"
+        if one.sentence == PLANNED_FOR_YOU:
+            return "the job was planned for you"
         if one.gate:
             return f"you were excluded by the filter {choice_text(offer_pb.EligibilityFilter, one.gate)!r}"
         return "you were compared" if one.terms else "you were not available"
@@ -98,8 +106,7 @@ class Reruns:
         body = event.round_settled
         moved, as_of = queries.positions_of_round(market, body), micros(body.as_of)
         opened = market.problem(moved, as_of, SetAside.of_round(body))
-        candidates = eligible_pairs(opened.problem) if opened is not None else None
-        result.verified = candidates is not None and digest(candidates) == body.eligible_digest
+        candidates, result.verified = (None, False) if opened is None else _recomputed(opened, body)
         if self.job_id in body.set_aside_job_ids:
             result.sentence = "The job was left out of this round because of an error."
             return result
@@ -116,6 +123,11 @@ class Reruns:
                 result.gate = offer_pb.ELIGIBILITY_FILTER_POSITION
             result.sentence = f"You were not available: {reason}."
             return result
+        number = opened.numbers.item(place)
+        planned = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False)).get(self.job_id)
+        if planned == number:
+            result.sentence = PLANNED_FOR_YOU
+            return result
         edge = _cheapest(candidates, job, place)
         if edge is None:
             removed_by = _removing_filter(market, self, moved, as_of, candidates.removed[job])
@@ -125,9 +137,25 @@ class Reruns:
         result.cost = int(candidates.cost[edge])
         terms = zip(TERMS, candidates.terms[edge].tolist(), strict=True)
         result.terms.extend(offer_pb.CostTerm(name=name, cost=cost) for name, cost in terms if cost)
-        result.chosen_cost = body.costs[job]
-        result.sentence = _why_not_chosen(body, opened, job, int(opened.numbers[place]), result)
+        if body.assigned_numbers[job]:
+            result.chosen_cost = body.costs[job]
+        result.sentence = PLANNED_FOR_ANOTHER if planned else _why_not_chosen(body, opened, job, number, result)
         return result
+
+
+def _recomputed(opened: Round, body: events_pb.RoundSettled) -> tuple[Candidates, bool]:
+    """Return the candidates of a round, and whether they, the assigned couriers and the plan are as on the log."""
+    if body.status == events_pb.ROUND_STATUS_FALLBACK:
+        # The log does not say at which stage the solver failed.
+        candidates = eligible_pairs(opened.problem)
+        return candidates, digest(candidates) == body.eligible_digest
+    assignment = solve(opened.problem)
+    assigned, planned = outcome(opened, assignment)
+    logged = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False))
+    # Logs of earlier versions only count the planned jobs.
+    is_same_plan = planned == logged if logged else len(planned) == body.held
+    is_same = assignment.digest == body.eligible_digest and assigned == body.assigned_numbers[:] and is_same_plan
+    return assignment.candidates, is_same
 
 
 def _has_offer(market: Market, job_id: str, courier_id: str) -> bool:

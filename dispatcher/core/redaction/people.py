@@ -55,7 +55,7 @@ NAMES_NO_ONE = complete(
             *("intervention_decision_id", "corrected_decision_id", "accepted_violations"),
             *("job_ids", "queued_job_ids", "direct_job_ids", "flagged_job_ids", "set_aside_job_ids"),
             "truncated_job_ids",
-            "planned_job_ids",
+            *("planned_job_ids", "newly_planned_job_ids"),
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
             *("name", "description", "parameter", "source", "tag", "skills", "network", "currency_code"),
             *("documents", "obstacles"),

@@ -110,6 +110,7 @@ SENTENCES: dict[str, Describe] = known(
         "reservation_confirmed": scheduling.confirmed,
         "reservation_ended": scheduling.reservation_ended,
         "scheduling_postponed": scheduling.postponed,
+        "round_settled": jobs.planned,
         "offer_made": jobs.made,
         "offer_answered": jobs.answered,
         "courier_admitted": people.admitted,

@@ -316,6 +316,10 @@ def _fault(body: pb.JobCancelled | pb.JobReleased | pb.JobFailed) -> str:
 # --- Offers
 
 
+def planned(_body: pb.RoundSettled, _people: NamedPeople) -> str:
+    return "A round planned a courier for the job. The offer follows when it is time to leave, unless the plan changes."
+
+
 def made(body: pb.OfferMade, people: NamedPeople) -> str:
     offer, reason = body.offer, body.offer.reason
     pay = money.text(offer.pay.minor_units, offer.pay.currency_code)

@@ -59,6 +59,7 @@ _JOBS: dict[str, _Ids] = known(
         # A series has a history like that of a job.
         "series_continued": lambda body: (body.series.series_id, body.job_id),
         **dict.fromkeys(("series_created", "series_changed", "series_ended"), lambda body: (body.series.series_id,)),
+        "round_settled": lambda body: body.newly_planned_job_ids,
         "contact_lost": lambda body: body.job_ids,
         "progress_flagged": lambda body: (body.flag.job_id,),
         "rating_revised": lambda body: (body.rating.job_id,),

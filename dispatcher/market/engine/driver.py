@@ -110,6 +110,8 @@ class Driver:
         self._market, self._chores = market, chores
         self._window_us = start_us
         self._first_round = True
+        # The participants of the last round and the counts of its filters, if it had no eligible pair.
+        self._futile: Hashable = None
         self._check_us = 0
         self._presence = Presence()
         # Cache: the state's sequence, and the time of the next deadline at that sequence.
@@ -265,7 +267,16 @@ class Driver:
     def settle_round(
         self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
     ) -> list[events_pb.Event]:
-        """Return the events of a solved round: its record and its offers. ``on_failure``: as for ``Market.settle``."""
+        """Return the events of a solved round: its record and its offers. ``on_failure``: as for ``Market.settle``.
+
+        A round without any eligible pair has no events if it repeats the one before. Otherwise a job that nobody can
+        serve would let the log grow for ever.
+        """
+        candidates, before, self._futile = assignment.candidates, self._futile, None
+        if not len(candidates) and not candidates.truncated.size:
+            self._futile = round_.job_ids, round_.numbers.tobytes(), round_.set_aside, candidates.removed.tobytes()
+            if self._futile == before:
+                return []
         return self._market.settle(round_, assignment, now_us, on_failure)
 
     def _window_end_us(self) -> int:

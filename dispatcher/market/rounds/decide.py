@@ -230,16 +230,26 @@ def withdrawn(
     return withdrawal(state.offers[offer_id], f"revised: another courier for {jobs} saves {better_s:g} s or more")
 
 
+def outcome(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str, int]]:
+    """Return the number of the courier who gets an offer of each job, or 0, and that of each planned job's courier.
+
+    A job is planned if the round has chosen its courier, but the offer can wait.
+    """
+    offered = assignment.matched & ~assignment.held
+    assigned = np.where(offered, round_.numbers[np.where(offered, assignment.courier, 0)], 0)
+    later = np.where(assignment.held, assignment.courier, assignment.planned)
+    jobs = (later != MISSING).nonzero()[0].tolist()
+    return assigned.tolist(), {round_.job_ids[job]: round_.numbers.item(later.item(job)) for job in jobs}
+
+
 def _round_settled(
     state: MarketState, round_: Round, assignment: Assignment, stale_pairs: int, unfilled: int
 ) -> events_pb.RoundSettled:
     """Return the record of a round, from which its decision can be computed again."""
     columns, moved = state.columns, round_.moved
-    offered = assignment.matched & ~assignment.held
-    assigned = np.where(offered, round_.numbers[np.where(offered, assignment.courier, 0)], 0)
-    shared = assignment.edge[offered].tolist()
-    is_planned = assignment.planned != MISSING
-    left = assignment.candidates.removed[(assignment.edge == MISSING) & ~is_planned]
+    assigned, planned = outcome(round_, assignment)
+    shared = assignment.edge[assignment.matched & ~assignment.held].tolist()
+    left = assignment.candidates.removed[(assignment.edge == MISSING) & (assignment.planned == MISSING)]
     stale = sorted(round_.set_aside.stale)
     return events_pb.RoundSettled(
         state_sequence=round_.state_sequence,
@@ -251,12 +261,12 @@ def _round_settled(
         jobs=len(round_.job_ids),
         couriers=int(round_.numbers.size),
         eligible_digest=assignment.digest,
-        assigned_numbers=assigned.tolist(),
+        assigned_numbers=assigned,
         costs=assignment.cost.tolist(),
         status=events_pb.ROUND_STATUS_FALLBACK if assignment.fell_back else events_pb.ROUND_STATUS_SOLVED,
         overtaken=stale_pairs,
         policy_version=state.policy.version,
-        held=int(np.count_nonzero(assignment.held) + np.count_nonzero(is_planned)),
+        held=len(planned),
         bundled=len(shared) - len(set(shared)),
         unmatched_gates=filter_counts(removed_by_filter(left.sum(axis=0), len(left) * len(stale))) if left.size else (),
         set_aside_job_ids=sorted(round_.set_aside.jobs),
@@ -264,8 +274,9 @@ def _round_settled(
         stale_number_deltas=deltas(np.array(stale, np.int64)) if stale else (),
         unfilled=unfilled,
         truncated_job_ids=[round_.job_ids[job] for job in assignment.candidates.truncated.tolist()],
-        planned_job_ids=compress(round_.job_ids, is_planned.tolist()),
-        planned_numbers=round_.numbers[assignment.planned[is_planned]].tolist(),
+        planned_job_ids=planned.keys(),
+        planned_numbers=planned.values(),
+        newly_planned_job_ids=[job_id for job_id in planned if job_id not in state.planned],
     )
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.explain.languages import N_
 from dispatcher.market.clients.limits import yielding_jobs
 from dispatcher.market.couriers.disclosure import coarse_couriers
 from dispatcher.market.couriers.plans import left_us, overdue_stop
@@ -31,6 +32,7 @@ YIELDS = (
     "Jobs of other clients come first, because this client has many waiting or cancelled jobs and few completed ones. "
     "An operator can raise the client's limit trusted_jobs."
 )
+PLANNED = N_("A courier is planned for this job and gets the offer when it is time to leave.")
 
 
 def explain_wait(
@@ -57,12 +59,14 @@ def explain_wait(
     considered = int(numbers.size) + stale
     eligible = considered - sum(removed.values())
     yields = job_id in yielding_jobs(state, state.queue, now_us)
+    is_planned = state.planned.get(job_id) in numbers.tolist()
+    sentence = PLANNED if is_planned else _sentence(considered, eligible, removed)
     return pb.ExplainWaitResponse(
         time=timestamp(now_us),
         couriers_considered=considered,
         couriers_eligible=eligible,
         gates=filter_counts(removed),
-        sentence=_sentence(considered, eligible, removed) + (f" {YIELDS}" if yields else ""),
+        sentence=sentence + (f" {YIELDS}" if yields else ""),
     )
 
 

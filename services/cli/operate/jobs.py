@@ -30,7 +30,7 @@ from services.cli.operate import finding
 from services.cli.operate.finding import sentences_about
 from services.cli.operate.interventions import Batch, for_jobs
 from services.cli.output import print_table
-from services.client import InvalidRequest, NotFound
+from services.client import InvalidRequest, NotFound, WrongState
 from services.runtime.settings import Settings
 
 # --- Finding
@@ -121,6 +121,9 @@ def show_job(
         typer.echo(f"Job {job.job_id}: {choice_text(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
         for sentence in (*_terms(job, time_zone), *sentences_about(job, time_zone)):
             typer.echo(sentence)
+        if job.state == job_pb.JOB_STATE_QUEUED:
+            with suppress(WrongState):  # it may just have been offered
+                typer.echo(caller.explain_wait(job_id).sentence)
         finding.print_history(history, limit, time_zone)
 
 

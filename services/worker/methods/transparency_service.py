@@ -120,7 +120,12 @@ class TransparencyService:
         request = call.request
         queries.courier(self._served.market, request.courier_id)
         await self._served.current_tables()
-        return await self._no_offers.explain(self._served.market_id, request.job_id, request.courier_id)
+        response = await self._no_offers.explain(self._served.market_id, request.job_id, request.courier_id)
+        language = await language_of(call)
+        for one in response.rounds:
+            one.sentence = language.gettext(one.sentence)
+        response.sentence = language.gettext(response.sentence)
+        return response
 
     async def explain_wait(self, call: Call[pb.ExplainWaitRequest]) -> pb.ExplainWaitResponse:
         served, job_id = self._served, call.request.job_id
@@ -130,9 +135,11 @@ class TransparencyService:
         now, online = served.clock.now(), queries.online_couriers(served.market)
         set_aside = SetAside(stale=served.positions.stale_online(now))
         moved, for_client = served.positions.moved(online), call.caller.role == CLIENT
-        return await served.read(
+        response = await served.read(
             lambda market: market.explain_wait(job_id, moved, now, set_aside, for_client=for_client)
         )
+        response.sentence = (await language_of(call)).gettext(response.sentence)
+        return response
 
     async def get_my_measures(self, call: Call[pb.GetMyMeasuresRequest]) -> pb.GetMyMeasuresResponse:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import UTC
+
 import pytest
 
 from dispatcher import policy
+from dispatcher.core import commands
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain.no_offer import Reruns
+from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import types_pb2 as types_pb
 from matching.solve.round import solve
@@ -38,16 +43,63 @@ def test_orders_from_two_restaurants_are_planned_early_and_offered_together_when
     assert [one.verified for one in why(bench, "bo", "first").rounds] == [True, True]
 
 
-def test_the_next_round_starts_from_the_plan_after_a_replay_of_the_log_and_after_a_snapshot() -> None:
+def test_every_round_of_a_day_gives_the_same_offers_and_plan_across_snapshots_and_restarts() -> None:
     bench = with_orders(600)
-    bench.round()
-    bench.wait(590)
-    markets = Market.replay(bench.log), Market.restore(bench.market.snapshot())
-    settled = bench.round()[0].round_settled
-    for market in markets:
-        problem = market.problem(PositionDelta.none(), bench.now).problem
-        assert problem.planned.tolist() == [0, 0]
-        assert solve(problem).digest == settled.eligible_digest
+    bench.online("cy", north(900))
+    for minute in range(0, 12, 2):
+        ready = timestamp(bench.now + 420 * SECOND)
+        places = {"pickup": north(100 * minute, 300), "dropoff": north(2_000, -200 * minute)}
+        bench.place(f"job-{minute}", f"client-{minute}", kind=types_pb.JOB_KIND_DELIVERY, pickup_after=ready, **places)
+        bench.round()
+        for offer in list(queries.offers(bench.market).values()):
+            bench.answer(offer.offer_id, offer.courier_id)
+        bench.wait(120)
+        plan = bench.market.state.planned
+        bench.market = Market.replay(bench.log) if minute % 4 else Market.restore(bench.market.snapshot())
+        assert bench.market.state.planned == plan
+    rounds = [event for event in bench.log if event.HasField("round_settled")]
+    assert any(one.round_settled.planned_numbers and any(one.round_settled.assigned_numbers) for one in rounds)
+    checked = [one for job_id in ("first", "job-6", "job-10") for one in why(bench, "bo", job_id).rounds]
+    assert {one.round_sequence for one in checked if one.verified} == {event.sequence for event in rounds}
+
+
+@pytest.mark.parametrize("field", ["planned_numbers", "assigned_numbers"])
+def test_a_round_with_another_courier_on_the_log_is_not_verified(field: str) -> None:
+    bench = with_orders(600)
+    market = Market.replay(bench.log)
+    (event,) = bench.round()
+    getattr(event.round_settled, field)[0] += 1
+    reruns = Reruns("first", "bo")
+    reruns.after_event(market, bench.log[-2], event)
+    assert not reruns.response().rounds[0].verified
+
+
+def test_a_round_of_an_earlier_version_that_only_counts_its_planned_jobs_is_verified() -> None:
+    bench = with_orders(600)
+    (event,) = bench.round()
+    del event.round_settled.planned_job_ids[:], event.round_settled.planned_numbers[:]
+    assert why(bench, "bo", "first").rounds[0].verified
+
+
+@pytest.mark.parametrize("solver", ["SOLVER_ROUTE_SEARCH", "SOLVER_MIN_COST_FLOW"])
+def test_client_couriers_and_operator_learn_that_a_job_is_planned(solver: str) -> None:
+    chosen = policy.load("delivery")
+    chosen.matching.solver = solver
+    bench = Bench(chosen)
+    bench.online()
+    bench.online("far", north(-4_000))
+    bench.place(kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + 600 * SECOND))
+    first, second = (entry_of(bench.round()[0], UTC) for _ in range(2))
+    assert (first.job_ids, second.job_ids) == (["job"], [])
+    assert first.sentence.startswith("A round planned a courier")
+    assert "the job was planned for you in 2" in why(bench, "bo").sentence
+    other = why(bench, "far").rounds[-1]
+    assert other.sentence.endswith("planned for another courier.")
+    assert not other.chosen_cost
+    asked = "job", PositionDelta.none(), bench.now
+    assert bench.market.explain_wait(*asked, for_client=True).sentence.startswith("A courier is planned")
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert "planned" not in bench.market.explain_wait(*asked).sentence
 
 
 @pytest.mark.parametrize("kind", [types_pb.JOB_KIND_DELIVERY, types_pb.JOB_KIND_RIDE])
@@ -70,7 +122,7 @@ def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: 
 
 
 @pytest.mark.parametrize("is_pooled", [False, True])
-@pytest.mark.parametrize(("waited_s", "courier_id"), [(0, "bo"), (600, "bo"), (1_860, "far")])
+@pytest.mark.parametrize(("waited_s", "courier_id"), [(0, "bo"), (600, "bo"), (2_400, "far")])
 def test_a_ride_goes_to_a_courier_further_away_once_the_near_one_is_overdue(is_pooled, waited_s, courier_id) -> None:
     chosen = policy.load("rides")
     chosen.matching.forward.horizon.seconds, chosen.matching.sharing.under_way = 900, is_pooled

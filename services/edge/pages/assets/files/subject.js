@@ -109,7 +109,7 @@ function courierFacts({ courier, livePosition: seen, offer, admission, admission
 const LOADERS = {
   async job(id) {
     const { job } = await ask("JobService/GetJob", { jobId: id });
-    const waits = ["JOB_STATE_QUEUED", "JOB_STATE_OFFERED"].includes(job.state);
+    const waits = job.state === "JOB_STATE_QUEUED";
     const sentence = waits ? (await ask("TransparencyService/ExplainWait", { jobId: id })).sentence : "";
     return { title: `Job ${id}`, facts: jobFacts(job), sentence, about: { jobs: [job] }, version: job.sequence };
   },
