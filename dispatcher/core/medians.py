@@ -12,6 +12,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
+import numpy as np
+
+from geo.units import Floats
+
 # A group is a path: () is the whole market, (place,) a place in it, and (place, hour) an hour of that place.
 Group = tuple[int, ...]
 
@@ -21,6 +25,20 @@ RECENT_OF_ALL, RECENT_OF_GROUP = 200, 30
 MOST_GROUPS = 20_000
 # If most observations are upper bounds, the median lies somewhere below the least of them: take this share of it.
 BELOW_BOUND = 0.8
+
+
+def survival(exact: Floats, at_least: Floats) -> tuple[Floats, Floats]:
+    """Return the exact values in ascending order, and the share of all values above each, shape (n,) each.
+
+    Some values are only known to be ``at_least`` a bound. Each passes its weight on to the exact values above it
+    (Kaplan and Meier, 1958).
+
+    >>> survival(np.array([3.0, 1.0, 4.0]), at_least=np.array([2.0]))[1].tolist()
+    [0.75, 0.375, 0.0]
+    """
+    exact = np.sort(exact)
+    at_risk = np.arange(len(exact), 0, -1) + len(at_least) - np.searchsorted(np.sort(at_least), exact)
+    return exact, np.cumprod(1 - 1 / at_risk)
 
 
 class Observation(NamedTuple):
@@ -43,24 +61,14 @@ class Recent:
 
     @cached_property
     def _middle(self) -> tuple[Observation, Observation]:
-        """The two values around the median, by the Kaplan-Meier estimator for left-censored data.
-
-        A bound passes its weight on to the observations below it (Gillespie et al., Epidemiology 21, 2010).
-        """
-        # Ascending, and a bound before an equal duration
-        ordered = sorted(self.observations, key=lambda one: (one.seconds, not one.is_bound))
-        share_below, upper = 1.0, None
-        for count in range(len(ordered), 0, -1):
-            one = ordered[count - 1]
-            if one.is_bound:
-                continue
-            share_below *= 1 - 1 / count
-            if upper or share_below < 0.5 - 1e-9:
-                return one, upper or one
-            if share_below < 0.5 + 1e-9:  # exactly half lies below
-                upper = one
-        lower = Observation(round(BELOW_BOUND * ordered[0].seconds), is_bound=True)
-        return lower, upper or lower
+        """The two values around the median. An upper bound of a duration is a lower bound of its negative."""
+        seconds, is_bound = np.array(self.observations).T
+        negatives, share_below = survival(-seconds[is_bound == 0], -seconds[is_bound == 1])
+        descending = [Observation(-int(negative)) for negative in negatives]
+        descending.append(Observation(round(BELOW_BOUND * int(seconds.min())), is_bound=True))
+        # The two differ if exactly half lies below a value.
+        lower, upper = (np.count_nonzero(share_below > half) for half in (0.5 - 1e-9, 0.5 + 1e-9))
+        return descending[lower], descending[upper]
 
 
 @dataclass(slots=True)

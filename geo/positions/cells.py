@@ -1,4 +1,4 @@
-"""H3 cells: coarse areas that hide exact positions from other people, and the grid for surge."""
+"""Grids: H3 cells hide exact positions from other people and carry surge, and squares identify places."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import h3
 import h3.api.basic_int as h3_int
 import numpy as np
 
-from geo.units import Floats, Ints
+from geo.units import Floats, Ints, Point
 
 # About 5 square kilometres a cell: a neighbourhood, not an address.
 AREA_RESOLUTION = 7
@@ -19,6 +19,12 @@ NEIGHBOURS = 6
 def area_cell(latitude: float, longitude: float) -> str:
     """Return the name of the H3 cell that is shown instead of an exact position."""
     return str(h3.latlng_to_cell(latitude, longitude, AREA_RESOLUTION))
+
+
+def square_at(point: Point, decimals: int) -> int:
+    """Return a number for the square around a point, to ``decimals`` of a degree: 3 are about 100 m, 4 about 10 m."""
+    scale: int = 10**decimals
+    return round(point[0] * scale) * 400 * scale + round(point[1] * scale)
 
 
 def cell_at(latitude: float, longitude: float, resolution: int) -> int:

@@ -2,8 +2,8 @@
 
 The median is the direct arrival plus a delay with three parts: an online ridge regression, the offset of the pickup
 place, and the market's present delay. The range and the promise are quantiles of the recent errors of that median
-(normalised conformal prediction). Open jobs count as errors of at least their age (Kaplan and Meier, 1958): otherwise
-a rush would show only when its late jobs arrive.
+(normalised conformal prediction). Open jobs count as errors of at least their age: otherwise a rush
+would show only when its late jobs arrive.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from typing import NamedTuple
 
 import numpy as np
 
+from dispatcher.core.medians import survival
 from dispatcher.core.times import SECOND
+from geo.positions.cells import square_at
 from geo.units import Floats, Point
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
@@ -32,7 +34,7 @@ HALF_LIFE_S = 1800.0
 # The median learns at most this error from one job, so that outliers matter little.
 MOST_ERROR_S = 600.0
 # A place is a square of about 100 m, too coarse for an address. The place that was used longest ago is dropped first.
-PLACES_PER_DEGREE, MOST_PLACES = 1000, 5000
+PLACE_DECIMALS, MOST_PLACES = 3, 5000
 # Errors grow with the delay. They count in multiples of the expected delay plus LEAST_SPREAD_S, up to MOST_SPREADS.
 LEAST_SPREAD_S, MOST_SPREADS = 300.0, 20.0
 RECENT_ERRORS = 300
@@ -41,8 +43,6 @@ FIRST_ERRORS = np.linspace(-0.5, 2.0, 10)
 # The percentiles of the errors are computed at most this often, because that reads every open job.
 REFRESH_US = 60 * SECOND
 _SHARES = np.arange(1, 100) / 100
-
-Place = tuple[int, int]
 
 
 class Order(NamedTuple):
@@ -54,14 +54,14 @@ class Order(NamedTuple):
     direct_us: int
 
     @property
-    def place(self) -> Place:
-        return round(self.pickup[0] * PLACES_PER_DEGREE), round(self.pickup[1] * PLACES_PER_DEGREE)
+    def place(self) -> int:
+        return square_at(self.pickup, PLACE_DECIMALS)
 
 
 class OpenOrder(NamedTuple):
     """A job that has not arrived, with the regression's inputs and the median that its client got."""
 
-    place: Place
+    place: int
     inputs: tuple[float, ...]
     direct_us: int
     median_us: int
@@ -94,10 +94,8 @@ def _error(order: OpenOrder, at_us: int) -> float:
 
 def _percentiles(errors: Floats, at_least: Floats) -> list[float]:
     """Return the percentiles 1 to 99 of errors, some of which are only known to be ``at_least`` a value."""
-    errors = np.sort(np.concatenate([errors, FIRST_ERRORS]))
-    at_risk = np.arange(len(errors), 0, -1) + len(at_least) - np.searchsorted(np.sort(at_least), errors)
-    shares = 1 - np.cumprod(1 - 1 / at_risk)
-    return [float(error) for error in errors[np.minimum(np.searchsorted(shares, _SHARES), len(errors) - 1)]]
+    errors, above = survival(np.concatenate([errors, FIRST_ERRORS]), at_least)
+    return [float(error) for error in errors[np.minimum(np.searchsorted(1 - above, _SHARES), len(errors) - 1)]]
 
 
 def _slopes(sums: Floats) -> list[float]:
@@ -120,7 +118,7 @@ class Arrivals:
 
     sums: Floats = field(default_factory=lambda: np.zeros((len(FIRST_SLOPES), len(FIRST_SLOPES) + 1)))
     slopes: list[float] = field(default_factory=lambda: list(FIRST_SLOPES))
-    places: dict[Place, Mean] = field(default_factory=dict)
+    places: dict[int, Mean] = field(default_factory=dict)
     present: Mean = field(default_factory=Mean)
     present_us: int = 0
     errors: deque[float] = field(default_factory=lambda: deque(maxlen=RECENT_ERRORS))
@@ -155,7 +153,7 @@ class Arrivals:
     def _usual_s(self, inputs: tuple[float, ...]) -> float:
         return fsum(value * slope for value, slope in zip(inputs, self.slopes, strict=True))
 
-    def _offset_s(self, place: Place) -> float:
+    def _offset_s(self, place: int) -> float:
         return self.places.get(place, Mean()).seconds(PLACE_WEIGHT)
 
     def _present_at(self, at_us: int) -> Mean:
@@ -221,14 +219,14 @@ class Arrivals:
         return cls(
             sums=sums,
             slopes=_slopes(sums),
-            places={(row.place[0], row.place[1]): Mean(row.weight, row.sum_s) for row in saved.places},
+            places={row.place: Mean(row.weight, row.sum_s) for row in saved.places},
             present=Mean(saved.present_weight, saved.present_sum_s),
             present_us=saved.present_us,
             errors=deque(saved.errors, RECENT_ERRORS),
             percentiles=list(saved.percentiles),
             percentiles_us=saved.percentiles_us,
             open={
-                row.job_id: OpenOrder((row.place[0], row.place[1]), tuple(row.inputs), row.direct_us, row.median_us)
+                row.job_id: OpenOrder(row.place, tuple(row.inputs), row.direct_us, row.median_us)
                 for row in saved.open
             },
         )

@@ -5,8 +5,6 @@ The market learns only from jobs that were really picked up, and never by courie
 
 from __future__ import annotations
 
-from datetime import datetime
-
 from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.engine.state import MarketState
@@ -22,6 +20,8 @@ from dispatcher.market.jobs.stops import (
     ready_us,
     visits_of,
 )
+from geo.positions.cells import square_at
+from geo.travel.models import local_hour
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
@@ -36,7 +36,7 @@ _BY_STOP = {
     (RIDE, LAST): snapshot_pb.LEARNED_TIME_RIDE_DROPOFF,
 }
 # Decimals of a degree that identify a shop (about 10 m), and the block of a person's door (about 100 m).
-SHOP_DIGITS, BLOCK_DIGITS = 4, 3
+SHOP_DECIMALS, BLOCK_DECIMALS = 4, 3
 # Goods that are ready later than this after the order were ordered ahead, which says nothing about the kitchen.
 LONGEST_PREPARATION_S = 3600
 # One preparation counts as at most twice the estimate plus this, so that a first outlier at a place matters little.
@@ -55,10 +55,9 @@ FIRST_PICKUP_S = 45.0
 
 def _group(state: MarketState, learned: snapshot_pb.LearnedTime, point: Point, at_us: int) -> Group:
     """Return the place and the local hour of a shop, or the block of any other stop."""
-    is_shop = learned in (PREPARATION, GOODS_PICKUP)
-    scale = 10 ** (SHOP_DIGITS if is_shop else BLOCK_DIGITS)
-    place = round(point[0] * scale) * 400 * scale + round(point[1] * scale)
-    return (place, datetime.fromtimestamp(at_us // SECOND, state.time_zone).hour) if is_shop else (place,)
+    if learned in (PREPARATION, GOODS_PICKUP):
+        return square_at(point, SHOP_DECIMALS), local_hour(at_us // SECOND, state.time_zone)
+    return (square_at(point, BLOCK_DECIMALS),)
 
 
 def _estimate_s(
