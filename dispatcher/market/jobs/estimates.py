@@ -8,7 +8,7 @@ from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.arrivals import Order
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.promises import trip_of, windows_allow_us
+from dispatcher.market.jobs.promises import promised_us, trip_of, windows_allow_us
 from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, deadline_us, unreported_ready_us
 from gig.v1 import job_pb2 as job_pb
 
@@ -28,7 +28,8 @@ def _order(state: MarketState, job: job_pb.Job, queued_us: int) -> Order:
 def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     """Fill in ``arrival`` of a priced job, if the policy promises with a probability."""
     job.ClearField("arrival")
-    probability = state.policy.matching.promise.probability
+    matching = state.policy.matching
+    probability = matching.promise.probability
     if not probability:
         return
     order, arrivals = _order(state, job, max(now_us, state.queue_moment(job))), state.arrivals
@@ -37,6 +38,9 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     early_us, late_us, promise_us = (arrivals.quantile_us(order, median_us, p) for p in (TAIL, 1 - TAIL, probability))
     if deadline_us(job) == NEVER:  # rounds aim at this promise, so it must be possible
         promise_us = max(promise_us, order.direct_us, windows_allow_us(job, state.job_rules, trip))
+        # No shared trip ends after a promise that rounds keep, so the learned one would shrink until none is shared.
+        if matching.promise.keep and (matching.sharing.under_way or matching.sharing.jobs_per_offer > 1):
+            promise_us = max(promise_us, promised_us(job, state.job_rules) or 0)
     job.arrival.probability = probability
     for field, at_us in zip(_times(job), (early_us, median_us, late_us, promise_us), strict=True):
         set_time(field, -(-max(at_us, trip.visits[LAST].after_us) // SECOND) * SECOND)

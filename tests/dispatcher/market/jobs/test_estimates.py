@@ -15,6 +15,7 @@ from dispatcher.market.forecasts.arrivals import Arrivals, Order
 from dispatcher.measures.catalogue.automation.etas import promise_hit_rate
 from dispatcher.measures.report import reading_of
 from gig.v1 import job_service_pb2 as pb
+from gig.v1 import policy_pb2 as policy_pb
 from tests.support.kit import HERE, Bench, north, spec
 from tests.support.market.changes import accept
 
@@ -70,6 +71,20 @@ def test_the_hit_rate_counts_the_promise_of_the_market_and_not_the_deadline_of_t
     bench.online("cy")
     bench.serve("early", "cy")
     assert promise_hit_rate(reading_of(bench.log)) == {"hit rate": 0.5, "published rate": 0.9, "jobs": 2}
+
+
+@pytest.mark.parametrize("sharing", [{}, {"jobs_per_offer": 2}, {"under_way": True}])
+def test_punctual_rides_shorten_the_promise_but_leave_time_for_pooling(sharing: dict[str, int]) -> None:
+    chosen = policy.load("rides")
+    chosen.matching.sharing.MergeFrom(policy_pb.SharingPolicy(**sharing))
+    bench = Bench(chosen)
+    bench.online()
+    trip_s = bench.place("first").trip_duration.seconds
+    bench.do(commands.CancelJob(job_id="first", client_id="ann"))
+    for number in range(40):
+        bench.serve(f"job-{number}", trip_s=trip_s)
+    spare_s = (micros(bench.place().promise_time) - bench.now) / SECOND - trip_s
+    assert 360 <= spare_s < 362 if sharing else spare_s < 300, spare_s
 
 
 def test_a_slow_job_delays_the_next_estimate_but_less_that_of_tomorrow() -> None:
