@@ -23,8 +23,9 @@ Group = tuple[int, ...]
 RECENT_OF_ALL, RECENT_OF_GROUP = 200, 30
 # Beyond this many groups, the one that was observed longest ago is dropped.
 MOST_GROUPS = 20_000
-# If most observations are upper bounds, the median lies somewhere below the least of them: take this share of it.
-BELOW_BOUND = 0.8
+# If the median lies below all exact observations, take the least observation. If less than FEW_EXACT of them are exact,
+# observers come too late to see the duration: take BELOW_BOUND of it, so that they come earlier.
+FEW_EXACT, BELOW_BOUND = 0.2, 0.8
 
 
 def survival(exact: Floats, at_least: Floats) -> tuple[Floats, Floats]:
@@ -56,7 +57,7 @@ class Recent:
     time_us: int
 
     def median_s(self, expected_s: float) -> float:
-        """Return the median. Bounds never raise it above ``expected_s``, and bounds far above that do not lower it."""
+        """Return the median. Bounds alone never raise it above ``expected_s``, and far above that do not lower it."""
         return sum(min(seconds, expected_s) if is_bound else seconds for seconds, is_bound in self._middle) / 2
 
     @cached_property
@@ -65,7 +66,8 @@ class Recent:
         seconds, is_bound = np.array(self.observations).T
         negatives, share_below = survival(-seconds[is_bound == 0], -seconds[is_bound == 1])
         descending = [Observation(-int(negative)) for negative in negatives]
-        descending.append(Observation(round(BELOW_BOUND * int(seconds.min())), is_bound=True))
+        share = BELOW_BOUND if len(negatives) < FEW_EXACT * len(seconds) else 1
+        descending.append(Observation(round(share * int(seconds.min())), is_bound=not descending))
         # The two differ if exactly half lies below a value.
         lower, upper = (np.count_nonzero(share_below > half) for half in (0.5 - 1e-9, 0.5 + 1e-9))
         return descending[lower], descending[upper]
@@ -87,9 +89,15 @@ class NestedMedians:
     weights: Sequence[float]
     groups: OrderedDict[Group, Recent] = field(default_factory=OrderedDict)
 
-    def add(self, group: Group, observation: Observation, time_us: int) -> None:
-        """Count an observation for a group and for all groups that contain it."""
+    def add(self, group: Group, observation: Observation, time_us: int, prior_s: float = 0.0) -> None:
+        """Count an observation for a group and for all groups that contain it.
+
+        A bound needs the ``prior_s`` of ``estimate_s``. The whole market counts it as its group's estimate: observers
+        come later to slow groups, so Kaplan-Meier over all groups would be too low.
+        """
         for depth in range(len(group), -1, -1):
+            if group and not depth and observation.is_bound:
+                observation = Observation(min(observation.seconds, round(self.estimate_s(group, prior_s))))
             path, kept = group[:depth], RECENT_OF_GROUP if depth else RECENT_OF_ALL
             earlier = self.groups.pop(path).observations if path in self.groups else ()
             self.groups[path] = Recent((*earlier, observation)[-kept:], time_us)

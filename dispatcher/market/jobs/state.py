@@ -26,7 +26,7 @@ class Itinerary(NamedTuple):
 PLACES_KEPT_US = 28 * 86_400 * SECOND
 # The weights of the prior, the market and the place. Kitchens differ much more than their orders do, so the first
 # order of a place already says a lot. One stay at a stop says little.
-_PREPARATION_WEIGHTS, _STOP_WEIGHTS = (5, 0.5, 5), (5, 5, 5)
+_PREPARATION_WEIGHTS, _STOP_WEIGHTS = (5, 0.2, 5), (5, 5, 5)
 
 
 def new_learned_times() -> dict[int, NestedMedians]:

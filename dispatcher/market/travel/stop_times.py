@@ -43,8 +43,8 @@ LONGEST_PREPARATION_S = 3600
 OUTLIER_S = 300
 # Cap on the seconds counted for one stop, so that a client who does not come has little effect.
 LONGEST_STOP_S = 900
-# A courier who stays this much longer than usual at a pickup has waited for the goods.
-WAITED_S = 60
+# A courier who stays at a pickup for more than twice the usual time plus this has waited for the goods.
+WAITED_S = 15
 # An estimate leaves this much time before the latest pickup that the job's windows allow.
 MARGIN_US = 300 * SECOND
 # Recorded durations of stops are multiples of this many seconds.
@@ -125,13 +125,20 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     stayed_s = (ended_us - since_us) // SECOND
     usual_s = _estimate_s(state, learned, point, ended_us, FIRST_PICKUP_S)
     has_ordered = has_ordered_time(visits[1:], since_us) or visits[FIRST].service_us is not None
-    has_waited = bool(arrived_us) and not has_ordered and stayed_s > usual_s + WAITED_S
+    has_waited = bool(arrived_us) and not has_ordered and stayed_s > 2 * usual_s + WAITED_S
     if job.spec.kind == DELIVERY:
-        is_exact = has_waited and len(together) == 1
+        is_exact = has_waited and not any(_is_awaited_longer(one, job) for one in together)
         _learn_preparation(state, job, ended_us - round(usual_s) * SECOND if is_exact else None)
     is_early = not is_estimated(job) and ended_us < ready_us(job)
     if arrived_us and not (has_ordered or is_early or (has_waited and any(map(is_estimated, together)))):
         _add(state, learned, point, ended_us, Observation(min(max(stayed_s, 0), LONGEST_STOP_S)))
+
+
+def _is_awaited_longer(other: job_pb.Job, job: job_pb.Job) -> bool:
+    """Return whether a courier who has waited for ``job`` also waited for a later order, which then ended the wait."""
+    arrived_us, ended_us, _ = progress_of(other)[FIRST]
+    is_awaited = bool(arrived_us) and not 0 < ended_us <= progress_of(job)[FIRST].arrived_us
+    return is_awaited and is_estimated(other) and micros(other.place_time) > micros(job.place_time)
 
 
 def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int | None) -> None:
@@ -147,7 +154,8 @@ def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int
     if 0 <= seconds <= LONGEST_PREPARATION_S:
         prior_s = span(state.policy.jobs.estimates.preparation) / SECOND or seconds
         most_s = round(2 * _estimate_s(state, PREPARATION, point, placed_us, prior_s)) + OUTLIER_S
-        _add(state, PREPARATION, point, placed_us, Observation(min(seconds, most_s), is_bound))
+        group, one = _group(state, PREPARATION, point, placed_us), Observation(min(seconds, most_s), is_bound)
+        state.learned_times[PREPARATION].add(group, one, state.time_us, prior_s)
 
 
 def learn_handover(state: MarketState, job: job_pb.Job, ended_us: int) -> None:

@@ -42,6 +42,17 @@ def test_an_observer_who_comes_by_the_estimate_or_later_does_not_learn_ever_long
     assert 500 < median(estimates[-200:]) < 830
 
 
+def test_observers_who_come_by_the_estimate_learn_slow_places_and_the_market_and_forget_an_outlier() -> None:
+    rng, learned = random.Random(1), NestedMedians((5, 0.2))
+    usual_s = [480, 600, 720, 840, 960, 1200, 1500]
+    learned.add((0,), Observation(1500), 0)
+    for _ in range(25):
+        for place, seconds in enumerate(usual_s):
+            ready_s, comes_s = rng.gauss(seconds, 60), learned.estimate_s((place,), 600) + rng.uniform(-30, 240)
+            learned.add((place,), Observation(round(max(ready_s, comes_s)), is_bound=comes_s >= ready_s), 0, 600)
+    assert [learned.estimate_s((place,), 600) for place in range(8)] == pytest.approx([*usual_s, 840], rel=0.15)
+
+
 def test_the_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(medians, "MOST_GROUPS", 10)
     learned = NestedMedians((5, 1))

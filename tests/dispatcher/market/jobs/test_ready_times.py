@@ -20,10 +20,13 @@ DELIVERY = types_pb2.JOB_KIND_DELIVERY
 SLOW, FAST = HERE, north(200)
 
 
-def market(fixed: bool = False) -> Bench:
+def market(fixed: bool = False, jobs_per_offer: int = 1) -> Bench:
     """Return a market with a courier, which at first expects goods after 10 min and offers jobs at once."""
     chosen = policy.load("plain")
     chosen.matching.lead_time.seconds = 2400
+    sharing = chosen.matching.sharing
+    sharing.jobs_per_offer = sharing.jobs_per_courier = jobs_per_offer
+    sharing.pickup_spread.seconds = sharing.ready_spread.seconds = 600
     chosen.fares[1].waiting_per_minute, chosen.fares[1].waiting_free.seconds = 30, 180
     chosen.matching.promise.probability = 0.9
     estimates = chosen.jobs.estimates
@@ -87,6 +90,21 @@ def test_the_market_learns_each_kitchen_and_door_across_a_snapshot(fixed: bool, 
     bench.wait(29 * 86_400)
     bench.online("cy")
     assert not bench.market.snapshot().learned_groups
+
+
+@pytest.mark.parametrize("at_once", [False, True])
+def test_a_slow_kitchen_is_learned_from_couriers_who_collect_several_orders(at_once: bool) -> None:
+    bench = market(jobs_per_offer=2)
+    bench.place("a", kind=DELIVERY, pickup=SLOW)
+    bench.wait(120)
+    assign(bench, "b", pickup=SLOW)
+    for visit in ["ab"] if at_once else ["a", "b"]:
+        for job_id in visit:
+            bench.progress("ARRIVED", job_id, occurred_time=timestamp(bench.now))
+        bench.now = micros(bench.job(visit[-1]).place_time) + 1245 * SECOND
+        for job_id in visit:
+            bench.progress("PICKED_UP", job_id, occurred_time=timestamp(bench.now))
+    assert estimate_s(bench, SLOW) == pytest.approx(1200, abs=100)
 
 
 def test_rides_and_deliveries_with_a_ready_time_get_no_estimate() -> None:
