@@ -174,6 +174,8 @@ RAPPI_VEHICLES = {
     "motorcycle": ("motorcycle", 23),
     "car": ("car", 25),
 }
+# The files cut off shifts at 23:58, but orders are ready until after midnight. So such shifts go on for an hour.
+RAPPI_CUT_US = RAPPI_DAY_US + DAY_US - 120 * SECOND
 CLOCK = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9]):([0-5][0-9])")
 
 
@@ -187,7 +189,8 @@ class RappiFormat(_Folder):
     mapping = """\
 request_time: placement_time, on 2020-01-01 in UTC. pickup_after: ready_time. dropoff_before: expected_drop_off_time.
 client_id: one for each restaurant's position. Shifts: on_time to off_time, at 5, 15, 23 or 25 km/h on foot, by bicycle,
-motorcycle or car. A time that is more than 12 h before its placement_time or on_time is on the next day."""
+motorcycle or car. A time that is more than 12 h before its placement_time or on_time is on the next day. Shifts that
+the files cut off at 23:58 last an hour longer."""
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:  # noqa: ARG002 - small file
         """Open the trace. Raises TraceError."""
@@ -220,6 +223,8 @@ def _rappi_shift(name: str, row: Row) -> _Shift:
     vehicle, km_per_hour = RAPPI_VEHICLES[given]
     online_us = _clock_us(row, "on_time")
     offline_us = _clock_us(row, "off_time", online_us)
+    if 0 <= offline_us - RAPPI_CUT_US < 60 * SECOND:
+        offline_us += HOUR_US
     return _Shift(name, online_us, offline_us, *_position(row, "on_lat", "on_lng"), vehicle, km_per_hour / 3.6, None)
 
 

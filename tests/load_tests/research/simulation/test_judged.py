@@ -117,6 +117,8 @@ def test_times_wrap_at_midnight_and_a_shift_that_ends_just_before_it_begins_is_i
     assert (order["dropoff_before"] - order["request_time"]).total_seconds() == 1800
     assert (shift["offline_time"] - shift["online_time"]).total_seconds() == 5 * 3600
     assert read_trace(write(tmp_path, RAPPI, "01:00:00", "19:59:00")).shifts.num_rows == 0
+    (cut_off,) = read_trace(write(tmp_path, RAPPI, "01:00:00", "23:58:01")).shifts.to_pylist()
+    assert f"{cut_off['offline_time']:%d %H:%M}" == "02 00:58"
 
 
 @pytest.mark.parametrize(
