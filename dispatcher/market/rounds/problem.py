@@ -143,7 +143,7 @@ def problem_of(
     ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs. ``offers``: offers
     that may be revised; ``queue`` must include their jobs.
     """
-    queue = state.queue if queue is None else queue
+    queue, floor = state.queue if queue is None else queue, state.policy.floor
     assert state.travel is not None, "a market is opened with its policy"
     skills = skill_columns([row.skills for row in queue.values()], skills_of(state, queue, numbers))
     return Problem(
@@ -155,7 +155,7 @@ def problem_of(
         open_offers=_open_offers(state, offers, queue, numbers),
         truncated=_truncated(state, queue),
         planned=_planned(state, queue, numbers),
-        **_rules(state.policy.matching.SerializeToString()),
+        **_rules(state.policy.matching.SerializeToString(), bool(floor.per_online_hour or floor.engaged.per_hour)),
     )
 
 
@@ -176,9 +176,11 @@ def with_overdue(problem: Problem, state: MarketState, numbers: Ints, now_us: in
 
 
 @lru_cache(maxsize=256)
-def _rules(serialised: bytes) -> Mapping[str, Any]:
-    """Return the fields of a problem that follow from a matching policy alone. They are the same in every round."""
+def _rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
+    """Return the fields of a problem that follow from the policy alone. They are the same in every round."""
     matching = policy_pb.MatchingPolicy.FromString(serialised)
+    if not is_time_paid:
+        matching.weights.deadhead += matching.weights.unpaid_driving
     return {
         "weights": Weights(**{term.name: getattr(matching.weights, term.name) for term in fields(Weights)}),
         "solver": _SOLVERS[matching.solver],

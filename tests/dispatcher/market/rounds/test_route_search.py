@@ -54,9 +54,9 @@ def test_every_round_of_a_day_gives_the_same_offers_and_plan_across_snapshots_an
         for offer in list(queries.offers(bench.market).values()):
             bench.answer(offer.offer_id, offer.courier_id)
         bench.wait(120)
-        plan = bench.market.state.planned
-        bench.market = Market.replay(bench.log) if minute % 4 else Market.restore(bench.market.snapshot())
-        assert bench.market.state.planned == plan
+        saved = bench.market.snapshot()
+        bench.market = Market.replay(bench.log) if minute % 4 else Market.restore(saved)
+        assert bench.market.snapshot() == saved
     rounds = [event for event in bench.log if event.HasField("round_settled")]
     assert any(one.round_settled.planned_numbers and any(one.round_settled.assigned_numbers) for one in rounds)
     checked = [one for job_id in ("first", "job-6", "job-10") for one in why(bench, "bo", job_id).rounds]
@@ -139,3 +139,18 @@ def test_a_ride_goes_to_a_courier_further_away_once_the_near_one_is_overdue(is_p
     bench.place(pickup=north(2_000), dropoff=north(2_500))
     opened = bench.market.problem(PositionDelta.none(), bench.now)
     assert queries.courier_id(bench.market, opened.numbers[solve(opened.problem).courier[0]]) == courier_id
+
+
+def test_driving_to_a_pickup_costs_more_unless_a_floor_pays_for_the_time() -> None:
+    def deadhead(floor_per_hour: int) -> float:
+        chosen = policy.load("delivery")
+        chosen.floor.per_online_hour = floor_per_hour
+        chosen.matching.weights.deadhead, chosen.matching.weights.unpaid_driving = 0.25, 0.5
+        bench = Bench(chosen)
+        bench.online()
+        bench.place(kind=types_pb.JOB_KIND_DELIVERY, pickup=north(2_000), pickup_after=timestamp(START))
+        bench.round()
+        (offer,) = queries.offers(bench.market).values()
+        return next(term.cost for term in offer.reason.terms if term.name == "deadhead")
+
+    assert deadhead(0) == pytest.approx(3 * deadhead(1500), rel=0.01)
