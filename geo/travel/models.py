@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
+from enum import IntEnum
 from functools import lru_cache
 from math import asin, ceil, cos, radians, sin, sqrt
 from typing import Protocol, runtime_checkable
@@ -14,6 +15,18 @@ from geo.units import Floats
 
 EARTH_RADIUS_M = 6_371_008.8  # mean radius, IUGG
 _END_OF_CALENDAR_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
+
+
+class Profile(IntEnum):
+    """A means of travel with routes of its own on a map."""
+
+    CAR = 0
+    BICYCLE = 1
+    FOOT = 2
+
+
+# The usual speed of each profile in a city, in m/s.
+PROFILE_MPS = np.array([5.5, 4.2, 1.4])
 
 
 class TravelTime(Protocol):
