@@ -17,6 +17,7 @@ from typing import IO
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
+from services.local.installations import move_into_place
 from services.local.nats_programs import INSTALLED, OLDEST, PROGRAM, installed_programs, version_of
 from services.runtime.nats import NatsError
 
@@ -125,8 +126,4 @@ def _place(content: bytes, complete: Path, folder: Path) -> None:
         path.chmod(0o755)  # other users can run it too
     if version_of(program) < OLDEST:
         raise ValueError("the program does not run on this system, which may have another C library")
-    try:
-        complete.rename(folder)
-    except OSError:
-        if not folder.exists():  # unless another process has installed it meanwhile
-            raise
+    move_into_place(complete, folder)

@@ -8,14 +8,13 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+from services.local.installations import installation_folder, newest_first, version_numbers
 from services.runtime.nats import NatsError
-from services.runtime.settings import default_data_dir
 
 PROGRAM = "nats-server"
 # The oldest version that accepts the change feed's atomic batches, as major and minor number.
 OLDEST = (2, 12)
-# Folder for `gig nats install`, which all Python environments of a user share. Each version has a subfolder.
-INSTALLED = default_data_dir().with_name("gig-dispatch-nats")
+INSTALLED = installation_folder("nats")
 # Debian's folder for servers, which is not on the PATH of every user.
 SYSTEM = Path("/usr/sbin")
 
@@ -45,7 +44,7 @@ def _programs() -> Iterator[Path]:
 
 def installed_programs() -> list[Path]:
     """Return the programs that `gig nats install` has installed, the newest version first."""
-    return sorted(INSTALLED.glob(f"[0-9]*/{PROGRAM}"), key=lambda path: _numbers(path.parent.name), reverse=True)
+    return newest_first(INSTALLED, PROGRAM)
 
 
 def version_of(program: Path) -> tuple[int, ...]:
@@ -55,8 +54,4 @@ def version_of(program: Path) -> tuple[int, ...]:
     except OSError:
         return ()
     found = re.search(r"v(\d+(\.\d+)+)", done.stdout)
-    return _numbers(found[1]) if found else ()
-
-
-def _numbers(version: str) -> tuple[int, ...]:
-    return tuple(int(number) for number in re.findall(r"\d+", version))
+    return version_numbers(found[1]) if found else ()

@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 import rattler
 from rattler.exceptions import GatewayError, InstallerError, SolverError
 
+from services.local.installations import move_into_place
 from services.local.postgres import EmbeddedPostgresError, Identity
 from services.local.postgres_programs import INSTALLED
 from services.runtime.process_pool import ProcessPool
@@ -66,9 +67,5 @@ async def _download(major: int, channel: str, place: Path, scratch: Path) -> Pat
     if not installed.exists():
         # The programs contain the path of their folder, so they must know the final one.
         await rattler.install(records, unfinished, cache_dir=cache, alternative_target_prefix=installed)
-        try:
-            unfinished.rename(installed)
-        except OSError:
-            if not installed.exists():  # unless another process has installed it meanwhile
-                raise
+        move_into_place(unfinished, installed)
     return installed / "bin"

@@ -10,13 +10,12 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from services.runtime.settings import default_data_dir
+from services.local.installations import installation_folder, newest_first
 
 # The oldest major version that the tests pass with.
 OLDEST = 15
-# Folder for `gig postgres install`, which all Python environments of a user share. The programs of version 18.6 are in
-# 18.6/bin.
-INSTALLED = default_data_dir().with_name("gig-dispatch-postgresql")
+# Folder for `gig postgres install`. The programs of version 18.6 are in 18.6/bin.
+INSTALLED = installation_folder("postgresql")
 # Debian's folder, with the programs of version 17 in 17/bin.
 SYSTEM = Path("/usr/lib/postgresql")
 
@@ -51,19 +50,10 @@ def _name(user: Mapping[str, Any]) -> str:
 
 def _folders() -> Iterator[Path]:
     """Yield the folders that may hold the programs, in the order of preference."""
-    yield from _newest_first(INSTALLED)
+    yield from newest_first(INSTALLED, "bin")
     if program := shutil.which("postgres"):
         yield Path(program).resolve().parent
-    yield from _newest_first(SYSTEM)
-
-
-def _newest_first(place: Path) -> list[Path]:
-    """Return the folders VERSION/bin, the newest version first."""
-    return sorted(place.glob("[0-9]*/bin"), key=lambda folder: _numbers(folder.parent.name), reverse=True)
-
-
-def _numbers(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)]
+    yield from newest_first(SYSTEM, "bin")
 
 
 def _major_version(folder: Path, user: Mapping[str, Any]) -> str | None:

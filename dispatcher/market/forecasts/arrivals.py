@@ -226,8 +226,7 @@ class Arrivals:
             percentiles=list(saved.percentiles),
             percentiles_us=saved.percentiles_us,
             open={
-                row.job_id: OpenOrder(row.place, tuple(row.inputs), row.direct_us, row.median_us)
-                for row in saved.open
+                row.job_id: OpenOrder(row.place, tuple(row.inputs), row.direct_us, row.median_us) for row in saved.open
             },
         )
 

@@ -23,6 +23,11 @@ class RoadsError(RuntimeError):
     """A road network cannot be prepared or opened. The message says why."""
 
 
+def folder_of(path: Path | str) -> Path:
+    """Return the folder with the tables of a network and OSRM's files. ``path`` has no file ending."""
+    return Path(f"{path}.roads")
+
+
 def file_of(path: Path | str) -> Path:
     """Return the file of a network. ``path`` has no file extension."""
     return Path(f"{path}.roads.npz")

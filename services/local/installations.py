@@ -1,0 +1,32 @@
+"""What the installations of PostgreSQL, NATS and OSRM share. Each version of a program has a folder of its own."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from services.runtime.settings import default_data_dir
+
+
+def installation_folder(program: str) -> Path:
+    """Return the folder for the versions of a program, which all Python environments of a user share."""
+    return default_data_dir().with_name(f"gig-dispatch-{program}")
+
+
+def version_numbers(version: str) -> tuple[int, ...]:
+    """Return the numbers in a version, by which versions compare."""
+    return tuple(int(number) for number in re.findall(r"\d+", version))
+
+
+def newest_first(folder: Path, name: str) -> list[Path]:
+    """Return the paths VERSION/``name`` in a folder, the newest version first."""
+    return sorted(folder.glob(f"[0-9]*/{name}"), key=lambda path: version_numbers(path.parent.name), reverse=True)
+
+
+def move_into_place(complete: Path, installed: Path) -> None:
+    """Move a complete installation to its folder, unless another process has installed it meanwhile."""
+    try:
+        complete.rename(installed)
+    except OSError:
+        if not installed.exists():
+            raise

@@ -1,0 +1,192 @@
+"""Find, install and run the programs of OSRM, the Open Source Routing Machine."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory, TemporaryFile
+from typing import IO
+from zipfile import ZipFile
+
+from geo.travel.models import Profile
+from geo.travel.roads.files import RoadsError
+from services.local.installations import installation_folder, move_into_place, newest_first
+from services.local.nats import HOST, free_port
+from services.runtime.process import end_with_parent
+
+# --- Finding and installing
+
+INSTALLED = installation_folder("osrm")
+VERSION = "26.10.0"
+# The makers' wheels for Linux, on x86-64 and on ARM. They are for Python 3.12, but their programs need no Python.
+WHEELS = (
+    "840d6f82812eb9f9e17c71eb9083dfa15f3be2bfec4965c32aefa48b00d3a951",
+    "df2d386949756b3de034662d2abb378ff1d60ee9b0d5e33c0da4080dc29164a4",
+)
+PROGRAMS = ("osrm-extract", "osrm-partition", "osrm-customize", "osrm-routed")
+
+
+@dataclass(frozen=True, slots=True)
+class Osrm:
+    """An installation of OSRM: the folder with its programs, and the folder with its profiles."""
+
+    programs: Path
+    profiles: Path
+
+
+def find_osrm() -> Osrm | None:
+    """Return the OSRM that ``install_osrm`` has installed, or else the one on PATH, or else None."""
+    folders = newest_first(INSTALLED, "bin")
+    if program := shutil.which("osrm-routed"):
+        folders.append(Path(program).resolve().parent)
+    for folder in folders:
+        for profiles in (folder.parent / "share/profiles", folder.parent / "share/osrm/profiles"):
+            if (profiles / "car.lua").is_file() and all((folder / name).is_file() for name in PROGRAMS):
+                return Osrm(folder, profiles)
+    return None
+
+
+def install_osrm() -> Osrm:
+    """Return OSRM, and install it from its makers' wheel first if it is missing. Raises RoadsError.
+
+    An interrupted installation leaves no programs that a server would use.
+    """
+    if found := find_osrm():
+        return found
+    try:
+        INSTALLED.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(dir=INSTALLED) as scratch:
+            move_into_place(_unpack(_download(Path(scratch))), INSTALLED / VERSION)
+    except (OSError, RoadsError) as error:
+        raise RoadsError(
+            f"cannot install OSRM {VERSION}: {error}. You can install OSRM yourself, with its programs on PATH"
+        ) from None
+    return Osrm(INSTALLED / VERSION / "bin", INSTALLED / VERSION / "share/profiles")
+
+
+def _download(folder: Path) -> Path:
+    """Download the wheel with pip, which knows this machine's index of packages and checks the hash."""
+    requirements = folder / "requirements.txt"
+    hashes = " ".join(f"--hash=sha256:{digest}" for digest in WHEELS)
+    requirements.write_text(f"osrm-bindings=={VERSION} {hashes}", "utf-8")
+    options = ["--python-version", "3.12", "--only-binary", ":all:", "--no-deps", "--disable-pip-version-check"]
+    _run("pip", [sys.executable, "-m", "pip", "download", *options, "--dest", folder, "--requirement", requirements])
+    return next(folder.glob("*.whl"))
+
+
+def _unpack(wheel: Path) -> Path:
+    """Unpack the programs and profiles of a wheel beside it, check that they run, and return their folder."""
+    wanted = ("osrm/share/profiles/", *(f"osrm/bin/{name}" for name in PROGRAMS))
+    with ZipFile(wheel) as archive:
+        archive.extractall(wheel.parent, [name for name in archive.namelist() if name.startswith(wanted)])
+    folder = wheel.with_name("osrm")
+    for path in (folder, *folder.rglob("*")):
+        path.chmod(0o755)  # other users can run it too
+    _run("osrm-routed", [folder / "bin/osrm-routed", "--version"])
+    return folder
+
+
+def _run(name: str, command: Sequence[str | Path], environment: dict[str, str] | None = None) -> None:
+    """Run a program to its end. Raises RoadsError with the end of its output if it fails."""
+    done = subprocess.run(
+        command,
+        env=os.environ | (environment or {}),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        preexec_fn=end_with_parent(signal.SIGKILL),
+        check=False,
+    )
+    if done.returncode:
+        raise RoadsError(f"{name} failed: {_failure(done.returncode, done.stdout)}")
+
+
+def _failure(code: int, output: bytes) -> str:
+    """Return why a program has ended, from its exit code and its output."""
+    if code == -signal.SIGKILL:
+        return "it was killed, perhaps because the machine ran out of memory"
+    lines = output.decode(errors="replace").replace("\x1b[31m", "").replace("\x1b[0m", "").strip().splitlines()
+    return " ".join(line.strip() for line in lines[-2:]) or f"exit code {code}"
+
+
+# --- Preparing
+
+# Wraps each of OSRM's profiles.
+PROFILE = Path(__file__).with_name("osrm_profile.lua")
+
+
+def graph_of(folder: Path, profile: Profile) -> Path:
+    """Return the path by which OSRM's programs name the files of a profile. ``folder``: a network's ``folder_of``."""
+    return folder / f"{profile.name.lower()}.osrm"
+
+
+def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile) -> None:
+    """Write OSRM's files of a profile into a folder. ``extract``: an .osm.pbf file. Raises RoadsError.
+
+    They are for multi-level Dijkstra. Contraction hierarchies would take hours to prepare for a grid of streets.
+    """
+    graph = graph_of(folder, profile)
+    link = graph.with_suffix(".osm.pbf")  # OSRM names its files after the extract
+    link.symlink_to(extract.absolute())
+    environment = {"GIG_OSRM_PROFILES": str(osrm.profiles), "GIG_OSRM_PROFILE": profile.name.lower()}
+    for name, *arguments in (
+        ("osrm-extract", "--profile", str(PROFILE), str(link.absolute())),
+        ("osrm-partition", str(graph.absolute())),
+        ("osrm-customize", str(graph.absolute())),
+    ):
+        _run(name, [osrm.programs / name, "--verbosity", "WARNING", *arguments], environment)
+    link.unlink()
+
+
+# --- Serving
+
+# The most places in one request for a table.
+TABLE_PLACES = 10_000
+CHECK_EVERY_S = 0.01
+
+
+def start_routed(osrm: Osrm, graph: Path, port: int, log: IO[bytes] | int) -> subprocess.Popen[bytes]:
+    """Start osrm-routed on a port of the loopback interface. It accepts connections when it has read its files.
+
+    It ends when the thread that started it ends. ``log`` gets its errors, but no requests: they hold positions.
+    """
+    options = ["--algorithm", "MLD", "--ip", HOST, "--port", str(port), "--max-table-size", str(TABLE_PLACES)]
+    return subprocess.Popen(
+        [osrm.programs / "osrm-routed", *options, "--verbosity", "ERROR", graph.absolute()],
+        env=os.environ | {"DISABLE_ACCESS_LOGGING": "1"},
+        stdin=subprocess.DEVNULL,
+        stdout=log,
+        stderr=log,
+        process_group=0,  # Ctrl-C must not reach it: its parent stops it last
+        preexec_fn=end_with_parent(signal.SIGKILL),
+    )
+
+
+@contextmanager
+def running_routed(osrm: Osrm, graph: Path) -> Iterator[tuple[str, int]]:
+    """Run osrm-routed on a free port during a block, and yield its URL and its process id. Raises RoadsError."""
+    port = free_port()
+    with TemporaryFile() as log, start_routed(osrm, graph, port, log) as process:
+        try:
+            while not _accepts(port):
+                if process.poll() is not None:
+                    log.seek(0)
+                    raise RoadsError(f"osrm-routed did not start: {_failure(process.returncode, log.read())}")
+                time.sleep(CHECK_EVERY_S)
+            yield f"http://{HOST}:{port}", process.pid
+        finally:
+            process.kill()
+
+
+def _accepts(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((HOST, port)) == 0
