@@ -39,7 +39,7 @@ def survival(exact: Floats, at_least: Floats) -> tuple[Floats, Floats]:
     """
     exact = np.sort(exact)
     at_risk = np.arange(len(exact), 0, -1) + len(at_least) - np.searchsorted(np.sort(at_least), exact)
-    return exact, np.cumprod(1 - 1 / at_risk)
+    return exact, np.cumprod(1 - 1 / at_risk, dtype=np.float64)
 
 
 class Observation(NamedTuple):
