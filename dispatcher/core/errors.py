@@ -167,7 +167,7 @@ class RestoreUnfinished(DispatchError):
     def __init__(self, market_id: str) -> None:
         super().__init__(
             "RESTORE_UNFINISHED",
-            f"market {market_id!r} is only partly restored: wait for the restore, or repeat it in an empty database",
+            f"market {market_id!r} is only partly restored: wait for the restore, or repeat it",
             market_id=market_id,
         )
 

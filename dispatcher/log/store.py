@@ -13,7 +13,7 @@ from typing import Any
 import asyncpg
 from google.protobuf.message import DecodeError
 
-from dispatcher.core.errors import DamagedLog, NewerLog, NotFound, RestoreUnfinished, StaleWriter
+from dispatcher.core.errors import DamagedLog, NewerLog, NotFound, RestoreUnfinished, StaleWriter, WrongState
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
 from dispatcher.log.files import NEWER_VERSION, violation_of
@@ -184,8 +184,15 @@ class LogStore(LogReader):
     async def begin_restore(self) -> None:
         """Become the only writer for a restore. No other process can acquire the market until ``end_restore``.
 
-        Call it for a market without events. An earlier restore may have ended before its first event.
+        Hold the market's lock. What an interrupted restore has written is deleted. Raises WrongState if the market
+        has other events.
         """
+        async with self.pool.acquire() as connection, connection.transaction():
+            if await connection.fetchval(query("discard_restore"), self.market_id):
+                await connection.execute(query("reset_tables"), self.market_id)
+        if await self.length():
+            text = f"market {self.market_id!r} already has events: restore into an empty database"
+            raise WrongState("MARKET_EXISTS", text)
         await self._begin_epoch()
         self.epoch = await self.pool.fetchval(query("set_epoch"), self.market_id, self.epoch, RESTORING)
 
