@@ -109,14 +109,13 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
 
     latitude = np.concatenate([problem.couriers.latitude[courier][:, None], both("latitude")], axis=1)
     longitude = np.concatenate([problem.couriers.longitude[courier][:, None], both("longitude")], axis=1)
-    leg_m, leg_s = travel.legs(
-        latitude[:, :, None], longitude[:, :, None], latitude[:, None, 1:], longitude[:, None, 1:], problem.at_s
-    )
+    places = latitude[:, :, None], longitude[:, :, None], latitude[:, None, 1:], longitude[:, None, 1:]
+    leg_m, leg_s = problem.legs(courier[:, None, None], *places)
     return Points(
         accepted=accepted,
         pickups=pickups,
         dropoffs=dropoffs,
-        leg_s=finite(leg_s * problem.couriers.pace[courier][:, None, None]),
+        leg_s=finite(leg_s),
         leg_m=finite(leg_m),
         latitude=latitude,
         longitude=longitude,

@@ -267,6 +267,17 @@ def client_view_rule(policy: policy_pb.Policy) -> ClientViewRule:
     )
 
 
+# --- Roads
+
+# Default of TravelPolicy.street_distance_metres.
+STREET_DISTANCE_M = 500
+
+
+def street_distance_m(travel: policy_pb.TravelPolicy) -> int:
+    """Return how far from a street a stop may be, in metres."""
+    return travel.street_distance_metres or STREET_DISTANCE_M
+
+
 # --- Cash
 
 # Default of PaymentPolicy.most_cash_minor_units.

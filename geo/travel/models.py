@@ -7,7 +7,7 @@ from datetime import UTC, datetime, tzinfo
 from enum import IntEnum
 from functools import lru_cache
 from math import asin, ceil, cos, radians, sin, sqrt
-from typing import Protocol, runtime_checkable
+from typing import Protocol
 
 import numpy as np
 
@@ -59,14 +59,6 @@ class TravelTime(Protocol):
     def half_dropoff_service_s(self) -> float:
         """The seconds from arrival to drop-off, and again from drop-off to departure."""
         ...
-
-
-@runtime_checkable
-class FromFiles(Protocol):
-    """A travel-time model that reads files. ``digest`` changes with their content."""
-
-    @property
-    def digest(self) -> bytes: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,16 +150,6 @@ def local_hour(at_s: float, zone: tzinfo) -> int:
     if zone is UTC or not 0 <= at_s < _END_OF_CALENDAR_S:
         return int(at_s // 3600) % 24
     return datetime.fromtimestamp(at_s // 1, zone).hour
-
-
-def one_leg(
-    travel: TravelTime, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float
-) -> tuple[float, float]:
-    """Return metres and seconds of one leg. Models without a faster method implement ``leg`` with this."""
-    metres, seconds = travel.legs(
-        np.array([from_lat]), np.array([from_lng]), np.array([to_lat]), np.array([to_lng]), at_s
-    )
-    return float(metres[0]), float(seconds[0])
 
 
 @lru_cache(maxsize=8192)  # each step of a job asks for the same few legs again

@@ -10,7 +10,7 @@ from scipy.sparse import csr_array
 from scipy.sparse.csgraph import dijkstra
 from scipy.spatial import cKDTree
 
-from geo.travel.models import StraightLine, great_circle_m
+from geo.travel.models import Profile, StraightLine, great_circle_m
 from geo.units import Floats, Ints, position_keys, to_e7
 
 NO_ROW = -1
@@ -24,11 +24,12 @@ class RoadGraph:
     ``latitude``, ``longitude`` (nodes,): degrees. ``edges`` (nodes, nodes): sparse, in metres. ``speed_mps``: metres
     per second. ``cached``: the number of destinations whose paths the cache holds.
 
-    Each point is replaced by its nearest node. Implements ``geo.travel.models.TravelTime``.
+    Each point is replaced by its nearest node. Implements ``geo.travel.roads.model.RoadTimes``.
     """
 
     half_pickup_service_s = 0.0
     half_dropoff_service_s = 0.0
+    name, digest, profiles = "", b"", (Profile.CAR,)
 
     def __init__(
         self, latitude: Floats, longitude: Floats, edges: csr_array, speed_mps: float, cached: int = CACHED_DESTINATIONS
@@ -48,6 +49,14 @@ class RoadGraph:
         self._capacity = cached
         self._metres = np.zeros((0, nodes), np.float32)
         self._next_node = np.zeros((0, nodes), np.int32)
+
+    def on(self, profile: Ints | int) -> RoadGraph:  # noqa: ARG002 - one profile
+        """Return the graph, which is the same for all vehicles."""
+        return self
+
+    def street_distance_m(self, latitude: float, longitude: float) -> float:  # noqa: ARG002 - stops are nodes
+        """Return 0."""
+        return 0.0
 
     def links(self) -> Ints:
         """Return the two nodes of each edge, shape (edges, 2)."""

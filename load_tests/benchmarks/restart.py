@@ -98,7 +98,7 @@ async def _store(folder: Path, log: list[events_pb.Event], tail: int) -> None:
     postgres.start()
     try:
         pool = await open_pool(postgres.dsn)
-        await restore(pool, MARKET, log[: len(log) - tail], {})
+        await restore(pool, MARKET, log[: len(log) - tail])
         store = LogStore(pool, MARKET)
         await store.acquire()
         for start in range(len(log) - tail, len(log), 5_000):
@@ -149,7 +149,7 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
     try:
         await host.start()
         await host.served.current_tables()
-        maker = Snapshots(host.served, lambda: host.memory, host.snapshots, host.config.networks, postgres.dsn)
+        maker = Snapshots(host.served, lambda: host.memory, host.snapshots, postgres.dsn)
         during, seconds = await _ticked(_make(host, maker, snapshots))
         calm, _ = await _ticked(asyncio.sleep(seconds))
         return {"without": _percentiles(calm), "with": _percentiles(during)}

@@ -100,13 +100,14 @@ def _time_cost(problem: Problem, courier: Ints, before_s: Floats, after_s: Float
 # --- Slow couriers
 
 
-def slower_s(problem: Problem, courier: Ints, trip_s: Floats) -> Floats:
-    """Return how much longer couriers drive than the round's fastest one. Shapes broadcast.
-
-    ``trip_s``: the direct trips of their new jobs, by the travel model.
-    """
-    pace = problem.couriers.pace
-    extra_s: Floats = finite(trip_s) * (pace[courier] - pace.min())
+def slower_s(problem: Problem, job: Ints, courier: Ints) -> Floats:
+    """Return how much longer couriers drive on the direct trips of jobs than the round's fastest. Shapes broadcast."""
+    pace, profile = problem.couriers.pace, problem.couriers.profile
+    if not (np.ptp(pace) or profile.any()):
+        return np.zeros(np.broadcast(job, courier).shape)
+    trip_s = finite(problem.rides().trip_s)
+    fastest_s = np.min([trip_s[one] * pace[profile == one].min() for one in problem.couriers.profiles], axis=0)
+    extra_s: Floats = trip_s[profile[courier], job] * pace[courier] - fastest_s[job]
     return extra_s
 
 
@@ -143,12 +144,10 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
     ready = jobs.ready_in_s[job]
     pickup = np.maximum(can_pick_up, ready)
     zeros = np.zeros(job.size)
-    overdue, after_shift, waits, courier_time, slower = zeros, zeros, zeros, zeros, zeros
-    if np.ptp(couriers.pace):
-        slower = slower_s(problem, courier, problem.rides().trip_s[job])
+    overdue, after_shift, waits, courier_time, slower = zeros, zeros, zeros, zeros, slower_s(problem, job, courier)
     if _has_promises(problem) or weights.shift_end or weights.courier_time or jobs.stops is not None:
         rides, pace = problem.rides(), couriers.pace[courier]
-        ride = rides.at_pace(job, pace)
+        ride = rides.by(job, courier)
         waits, overdue = ride.waits_s(pickup), ride.late_s(pickup)
         end_s = pickup + ride.ride_s + waits + rides.stay_s[job]
         after_shift = np.maximum(end_s - couriers.shift_left_s[courier], 0)
@@ -181,14 +180,14 @@ def later_jobs(
     seconds from now.
     """
     weights, jobs, travel = problem.weights, problem.jobs, problem.travel
-    _, to_pickup = travel.legs(latitude[:, None], longitude[:, None], jobs.latitude, jobs.longitude, problem.at_s)
-    pace, slower = problem.couriers.pace[courier][:, None], slower_s(problem, courier[:, None], rides.trip_s)
-    to_pickup = finite(to_pickup * pace)
+    _, to_pickup = problem.legs(courier[:, None], latitude[:, None], longitude[:, None], jobs.latitude, jobs.longitude)
+    pace, slower = problem.couriers.pace[courier][:, None], slower_s(problem, np.arange(len(jobs)), courier[:, None])
+    to_pickup = finite(to_pickup)
     shift_left = problem.couriers.shift_left_s[courier][:, None]
     arrival = start_s[:, None] + to_pickup
     can_pick_up = arrival + travel.half_pickup_service_s
     pickups = Pickups.direct(problem, np.arange(len(jobs)), courier[:, None], to_pickup, start_s[:, None])
-    ride = rides.at_pace(pickups.job, pace)
+    ride = rides.by(pickups.job, courier[:, None])
     waits, late = ride.waits_s(pickups.served_s), ride.late_s(pickups.served_s)
     end_s = pickups.served_s + ride.ride_s + waits + rides.stay_s
     cost = (
@@ -221,7 +220,7 @@ def route_terms(
     # Row n of the legs starts at point n - 1, which is the previous stop of the same job.
     trips = points.leg_s[:, later, later]
     trips_s = trips.sum(axis=1)
-    slower = slower_s(problem, courier, trips_s / couriers.pace[courier])[:, None]
+    slower = slower_s(problem, jobs, courier[:, None]).sum(axis=1, keepdims=True)
     arrival, due = schedule.served_s[:, :, accepted:], points.due_s[:, None, accepted:]
     ready = problem.jobs.ready_in_s[jobs][:, None, :]
     rides = _direct_rides_s(points, later, trips)[:, None, :]

@@ -68,11 +68,9 @@ class PairCheck:
         if not job.size:
             return CheckedPairs(np.zeros(0, np.int8), np.zeros(0), np.zeros(0))
         problem, jobs, couriers = self._problem, self._problem.jobs, self._problem.couriers
-        metres, seconds = problem.travel.legs(
-            couriers.latitude[courier], couriers.longitude[courier],
-            jobs.latitude[job], jobs.longitude[job], problem.at_s,
-        )  # fmt: skip
-        seconds = seconds * couriers.pace[courier]
+        metres, seconds = problem.legs(
+            courier, couriers.latitude[courier], couriers.longitude[courier], jobs.latitude[job], jobs.longitude[job]
+        )
         pickups = Pickups.direct(problem, job, courier, seconds, couriers.starts_in_s[courier])
         has_no_plan = None if self._has_no_plan is None else self._has_no_plan[courier]
         code = np.full(job.size, PASSES, np.int8)

@@ -242,8 +242,7 @@ class Destination(PairFilter):
 
     def _onward_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
         destination = self.couriers.destination_latitude[courier], self.couriers.destination_longitude[courier]
-        _, seconds = self.problem.travel.legs(latitude, longitude, *destination, self.problem.at_s)
-        return seconds
+        return self.problem.legs(courier, latitude, longitude, *destination)[1]
 
 
 class ShiftEnd(ArrivalFilter):
@@ -280,7 +279,7 @@ class Reserved(PickupFilter, RouteFilter):
         reserved_in_s = self.couriers.reserved_in_s[courier]
         rows = np.isfinite(reserved_in_s)
         arrival_s, job, rides = np.zeros(served_s.shape), job[rows], self._rides
-        ride = rides.at_pace(job, self.couriers.pace[courier[rows]])
+        ride = rides.by(job, courier[rows])
         end_s = served_s[rows] + ride.ride_s + ride.waits_s(served_s[rows]) + rides.stay_s[job]
         to_latitude, to_longitude = self.jobs.to_latitude[job], self.jobs.to_longitude[job]
         arrival_s[rows] = end_s + self._onward_s(to_latitude, to_longitude, courier[rows])
@@ -317,9 +316,7 @@ class Reserved(PickupFilter, RouteFilter):
     def _onward_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
         """Return the travel time from each place to the reserved pickup of each courier, shape (n,)."""
         reserved = self.couriers.reserved_latitude[courier], self.couriers.reserved_longitude[courier]
-        return (
-            self.problem.travel.legs(latitude, longitude, *reserved, self.problem.at_s)[1] * self.couriers.pace[courier]
-        )
+        return self.problem.legs(courier, latitude, longitude, *reserved)[1]
 
 
 class Promise(PickupFilter, RouteFilter):
@@ -344,7 +341,7 @@ class Promise(PickupFilter, RouteFilter):
         """Return each pickup, and the latest one that meets every hard window; -infinity if there is no such time."""
         if self.jobs.stops is None:
             return pickups.served_s, self.jobs.latest_pickup_s[pickups.job]
-        ride = self._rides.at_pace(pickups.job, self.couriers.pace[pickups.courier])
+        ride = self._rides.by(pickups.job, pickups.courier)
         return pickups.served_s, ride.pickup_by_s(hard=True)
 
     @cached_property
@@ -387,7 +384,7 @@ class Promise(PickupFilter, RouteFilter):
 
     def _can_be_on_time(self, routes: Routes) -> Bools:
         """Return whether each courier could keep all times of each new job from its pickup, shape (P, m)."""
-        ride = self._rides.at_pace(routes.jobs, self.couriers.pace[routes.courier][:, None])
+        ride = self._rides.by(routes.jobs, routes.courier[:, None])
         return ride.pickup_by_s() >= np.maximum(self.jobs.ready_in_s[routes.jobs], 0)
 
     def violations(self, route: Routes) -> list[Violation]:

@@ -79,6 +79,7 @@ class Couriers:
 
     - ``latitude``, ``longitude``: where each courier starts, ``starts_in_s`` seconds from now.
     - ``pace``: the factor on the travel model's seconds: 2 for a courier who is half as fast.
+    - ``profile``: the ``geo.travel.models.Profile`` whose routes the courier takes; 0 for all without roads.
     - ``free_later``: the courier is still on a job. They count as supply, but nothing can be offered to them yet.
     - ``idle_s``: how long the courier has been without work.
     - ``shift_left_s``: the time until the shift ends, or infinity.
@@ -97,6 +98,7 @@ class Couriers:
     capabilities: Capabilities
     starts_in_s: Floats
     pace: Floats
+    profile: Ints
     free_later: Bools
     income_gap: Floats
     destination_latitude: Floats
@@ -117,6 +119,7 @@ class Couriers:
             "shift_left_s": np.full(count, np.inf),
             "starts_in_s": np.zeros(count),
             "pace": np.ones(count),
+            "profile": np.zeros(count, np.int64),
             "free_later": np.zeros(count, bool),
             "income_gap": np.zeros(count),
             "destination_latitude": np.full(count, np.nan),
@@ -135,6 +138,12 @@ class Couriers:
         """Return which couriers are free now and have no plan, shape (n,)."""
         is_idle: Bools = (self.plans.lengths == 0) & ~self.free_later
         return is_idle
+
+    @property
+    def profiles(self) -> list[int]:
+        """The profiles that occur, ascending."""
+        found: list[int] = np.flatnonzero(np.bincount(self.profile)).tolist()
+        return found
 
     def __len__(self) -> int:
         return int(self.latitude.size)

@@ -9,8 +9,10 @@ from typing import Any
 import numpy as np
 
 from geo.travel.models import TravelTime
+from geo.travel.roads.model import by_profile
 from geo.units import Bools, Floats, Ints
 from matching.problem.columns import ANY_VEHICLE, MISSING, Capabilities, Masks
+from matching.problem.couriers import Couriers
 
 # The least number of stops: pickup and drop-off.
 FEWEST_STOPS = 2
@@ -89,24 +91,25 @@ class RideTimes:
 class Rides:
     """The rides of all jobs over their ``stops``, by the travel model.
 
-    - ``leg_s`` (S,): the travel time from the job's previous stop; 0 for a pickup.
+    - ``leg_s`` (profiles, S): the travel time from the job's previous stop for each profile; 0 for a pickup.
     - ``leaves_s`` (S,): from serving a stop until the courier leaves. ``service_s``: from arrival until it is served.
     """
 
     stops: JobStops
+    couriers: Couriers
     leg_s: Floats
     leaves_s: Floats
     service_s: float
 
     @classmethod
-    def of(cls, stops: JobStops, travel: TravelTime, at_s: float) -> Rides:
+    def of(cls, stops: JobStops, travel: TravelTime, couriers: Couriers, at_s: float) -> Rides:
         """Return the rides over these stops. ``at_s``: the time of the round, Unix seconds."""
-        starts, leg_s = is_first(stops), np.zeros(stops.latitude.size)
+        starts, leg_s = is_first(stops), np.zeros((couriers.profile.max(initial=0) + 1, stops.latitude.size))
         later = np.flatnonzero(~starts)
-        _, leg_s[later] = travel.legs(
-            stops.latitude[later - 1], stops.longitude[later - 1], stops.latitude[later], stops.longitude[later], at_s
-        )
-        return cls(stops, leg_s, stay_s(stops.service_s, starts, travel), travel.half_dropoff_service_s)
+        places = stops.latitude[later - 1], stops.longitude[later - 1], stops.latitude[later], stops.longitude[later]
+        for profile, of_profile in enumerate(leg_s):
+            _, of_profile[later] = by_profile(travel, profile).legs(*places, at_s)
+        return cls(stops, couriers, leg_s, stay_s(stops.service_s, starts, travel), travel.half_dropoff_service_s)
 
     @property
     def stay_s(self) -> Floats:
@@ -115,11 +118,15 @@ class Rides:
 
     @property
     def trip_s(self) -> Floats:
-        """The travel time from the pickup over all stops to the drop-off, shape (jobs,)."""
-        return np.add.reduceat(self.leg_s, self.stops.first_stop[:-1])
+        """The travel time from the pickup over all stops to the drop-off, shape (profiles, jobs)."""
+        return np.add.reduceat(self.leg_s, self.stops.first_stop[:-1], axis=1)
 
-    def at_pace(self, job: Ints, pace: Floats) -> RideTimes:
-        """Return the times of jobs for couriers with these paces. Shapes broadcast.
+    def by(self, job: Ints, courier: Ints) -> RideTimes:
+        """Return the times of jobs for these couriers. Shapes broadcast."""
+        return self.at_pace(job, self.couriers.pace[courier], self.couriers.profile[courier])
+
+    def at_pace(self, job: Ints, pace: Floats, profile: Ints | int = 0) -> RideTimes:
+        """Return the times of jobs for couriers with these paces and profiles. Shapes broadcast.
 
         A stop is served at max(t + c, e): t is when the previous stop is served, c is the time between the two, and e
         is the stop's earliest time. So each stop is served at max(pickup + its ride, its earliest time).
@@ -130,7 +137,7 @@ class Rides:
         times = [(ride_s, earliest_s, stops.due_s[first], stops.latest_s[first])]
         for place in range(1, int(lengths.max(initial=FEWEST_STOPS))):
             exists, stop = lengths > place, first + np.minimum(place, lengths - 1)
-            step_s = np.where(exists, self.leaves_s[stop - 1] + self.leg_s[stop] * pace + self.service_s, 0)
+            step_s = np.where(exists, self.leaves_s[stop - 1] + self.leg_s[profile, stop] * pace + self.service_s, 0)
             ride_s, earliest_s = ride_s + step_s, np.maximum(earliest_s + step_s, stops.earliest_s[stop])
             times.append((ride_s, earliest_s, np.where(exists, stops.due_s[stop], np.inf), stops.latest_s[stop]))
         return RideTimes(times)

@@ -8,6 +8,7 @@ from enum import Enum
 import numpy as np
 
 from geo.travel.models import TravelTime
+from geo.travel.roads.model import by_profile
 from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import DeterministicTime
 from matching.problem.columns import MISSING
@@ -208,4 +209,12 @@ class Problem:
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, without other jobs in between."""
-        return Rides.of(self.jobs.all_stops(), self.travel, self.at_s)
+        return Rides.of(self.jobs.all_stops(), self.travel, self.couriers, self.at_s)
+
+    def legs(
+        self, courier: Ints, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats
+    ) -> tuple[Floats, Floats]:
+        """Return metres and seconds of legs for couriers, on their routes and at their pace. Shapes broadcast."""
+        travel = by_profile(self.travel, self.couriers.profile[courier])
+        metres, seconds = travel.legs(from_lat, from_lng, to_lat, to_lng, self.at_s)
+        return metres, seconds * self.couriers.pace[courier]

@@ -7,7 +7,7 @@ import logging
 import math
 import secrets
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 import asyncpg
 
@@ -18,9 +18,9 @@ from dispatcher.log.ownership import WAIT_S
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.market import Market
 from dispatcher.market.engine.driver import Driver
-from dispatcher.market.engine.market import Networks
 from dispatcher.market.travel.tracking import JobCouriers
 from dispatcher.measures import Measures
+from geo.travel.roads.model import Roads, RoadTimes
 from gig.v1 import policy_pb2 as policy_pb
 from services.runtime.clock import MarketClock
 from services.runtime.logs import redact_error, redacted_traceback
@@ -70,13 +70,13 @@ TABLES_LIMIT_S = 10.0
 class MarketConfig:
     """The configuration of a market. ``policy`` and ``zones_geojson`` apply only if its log is empty.
 
-    ``networks``: road networks that policies may name.
+    ``table``: the travel times on its roads, if it has any.
     """
 
     market_id: str
     policy: policy_pb.Policy
     zones_geojson: str = ""
-    networks: Networks = field(default_factory=dict)
+    table: RoadTimes | None = None
 
 
 class MarketHost:
@@ -151,13 +151,12 @@ class MarketHost:
         )
         self.loader = Loader(
             self.database,
-            config.networks,
             self.snapshots,
             self.failures,
             on_lost_rows=lambda error: self.memory.writer.give_up(error),
         )
         self.erasure_parts = ErasureParts(
-            self.served, self.eraser, self.sessions, self.snapshots, self.loader, self.continue_with, config.networks
+            self.served, self.eraser, self.sessions, self.snapshots, self.loader, self.continue_with
         )
         self._recovery = Recovery(
             self.database, self.failures, self._readiness, lambda: self.memory, self._load_and_resume
@@ -165,7 +164,8 @@ class MarketHost:
         self._standby: Standby | None = None
         self._tasks: list[asyncio.Task[None]] = []
         projector = Projector(self.database.projections, self.failures)
-        empty = Loaded(Market.new(config.networks), Measures(), projector, RecentMessages())
+        self.roads = Roads(config.table)
+        empty = Loaded(Market.new(), Measures(), projector, RecentMessages())
         self.memory = self._memory_of(empty, generation=0)
 
     # --- start and stop
@@ -297,6 +297,7 @@ class MarketHost:
     def _memory_of(self, loaded: Loaded, generation: int) -> Memory:
         market = loaded.market
         market.use_phones(self.positions.phones)
+        market.use_roads(self.roads)
         return Memory(
             generation,
             market,

@@ -150,12 +150,12 @@ class MarketRuntime:
         )
         self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
         self._erasures = Erasures(host.erasure_parts, dsn)
-        snapshots = Snapshots(host.served, lambda: host.memory, host.snapshots, config.networks, dsn)
+        snapshots = Snapshots(host.served, lambda: host.memory, host.snapshots, dsn)
         self._periodic_tasks = (shared.snapshots, snapshots), (shared.retention, Retention(host.served, dsn))
-        no_offers = NoOffers(dsn, config.networks, shared.rerun_process)
+        no_offers = NoOffers(dsn, config.table, shared.rerun_process)
         worker = MarketWorker(host, no_offers, self._erasures, shared.zone_reader)
         self.calls = traced(worker, "worker", config.market_id)
-        self.pictures = MarketPictures(host.overview, PastPictures(dsn, config.networks, shared.past_process))
+        self.pictures = MarketPictures(host.overview, PastPictures(dsn, shared.past_process))
         self.began_s = monotonic()
 
     async def start_after_others(

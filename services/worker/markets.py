@@ -22,13 +22,13 @@ from prometheus_client import CollectorRegistry
 from dispatcher import policy
 from dispatcher.core.errors import DispatchError, PolicyError
 from dispatcher.market import queries
-from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Reading
+from geo.travel.roads.model import RoadTimes
 from geo.zones.documents import ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson
 from geo.zones.zone_set import Rule, ZoneSet
 from services.calls.bus import Directory, MarketEntry
-from services.local.roads import networks
+from services.local.roads import open_roads
 from services.runtime.logs import redacted_traceback
 from services.runtime.metrics import ServiceMetrics, measure_loop_lag
 from services.runtime.settings import Settings, SettingsError
@@ -260,11 +260,11 @@ def market_configs(settings_of_markets: Iterable[Settings]) -> list[MarketConfig
     Raises SettingsError, which names the market if there are several, and PolicyError.
     """
     by_market = list(settings_of_markets)
-    read_networks, read_zones = cache(networks), cache(_zones)
+    read_table, read_zones = cache(open_roads), cache(_zones)
     found = []
     for settings in by_market:
         try:
-            found.append(market_config(settings, read_networks, read_zones))
+            found.append(market_config(settings, read_table, read_zones))
         except (SettingsError, PolicyError) as error:
             if len(by_market) == 1:
                 raise
@@ -287,17 +287,17 @@ def _zones(path: Path | None) -> str:
 
 def market_config(
     settings: Settings,
-    read_networks: Callable[[Path | None], Networks] = networks,
+    read_table: Callable[[Path], RoadTimes] = open_roads,
     read_zones: Callable[[Path | None], str] = _zones,
 ) -> MarketConfig:
-    """Read the policy, zones and road networks that the settings of one market name.
+    """Read the policy, zones and roads that the settings of one market name.
 
     Raises SettingsError and PolicyError.
     """
     zones = read_zones(settings.zones)
     chosen = policy.servable(policy.load(settings.policy), settings.policy)
     chosen.time_zone = settings.time_zone or chosen.time_zone
-    return MarketConfig(settings.only_market, chosen, zones, read_networks(settings.roads))
+    return MarketConfig(settings.only_market, chosen, zones, read_table(settings.roads) if settings.roads else None)
 
 
 # --- Directory entries

@@ -103,7 +103,7 @@ async def hand_market(
     development_issuer(folder)
     limits = Limits(Quotas(calls_per_second=10_000, pings_per_second=100_000, capacity=10_000), registry)
     admission = AdmissionControl(Tokens(KeyFile(folder / JWKS_FILE), AUDIENCE, ""), limits)
-    no_offers, zone_reader = NoOffers(postgres.dsn, {}), ZoneReader()
+    no_offers, zone_reader = NoOffers(postgres.dsn, None), ZoneReader()
     worker = MarketWorker(host, no_offers, Erasures(host.erasure_parts, postgres.dsn), zone_reader)
     rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
     await host.start()

@@ -8,6 +8,7 @@ from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
+from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
@@ -53,8 +54,8 @@ def call_by(
 class Bench:
     """A market, its log, and a clock that only the test moves."""
 
-    def __init__(self, chosen: policy_pb.Policy | None = None, zones: str = "") -> None:
-        self.market = Market()
+    def __init__(self, chosen: policy_pb.Policy | None = None, zones: str = "", roads: Roads | None = None) -> None:
+        self.market = Market.new(roads)
         self.log: list[events_pb.Event] = []
         self.now = START
         self._positions = SimulatedPositions(lambda: self.market)

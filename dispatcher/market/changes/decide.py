@@ -83,7 +83,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
     pickups = (point_of(places_of(one)[FIRST].position) for one in (job.spec, spec))
-    change.pickup_moved_metres = route_metres(state, *pickups)
+    change.pickup_moved_metres = route_metres(state, job.courier_id, *pickups)
     change.needs_answer = plan is not None and not edit.is_minor
     change.cancellation_fee_minor_units = _fee_amount(state, edit, now_us)
     change.obstacles.extend(_obstacles(state, edit, plan, now_us))

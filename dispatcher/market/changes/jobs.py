@@ -42,6 +42,7 @@ from dispatcher.market.jobs.stops import (
 from dispatcher.market.jobs.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.market.rounds.state import job_row
 from dispatcher.market.rounds.surge import surge_at
+from dispatcher.market.travel.roads import measured_leg, priced_profile
 from dispatcher.money.prices import Surge, add_detour, applied_surge, changed_price, price_job, set_prices
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
@@ -114,13 +115,14 @@ def edit_job(
 
 def metres_between(state: MarketState, start: job_pb.Stop, end: job_pb.Stop) -> float:
     """Return the length of the route between two stops, or infinity if there is none."""
-    metres, _ = _leg(state, point_of(start.place.position), point_of(end.place.position))
+    metres, _ = _leg(state, job_pb.JobSpec(), point_of(start.place.position), point_of(end.place.position))
     return metres if isfinite(metres) else inf
 
 
-def _leg(state: MarketState, start: Point, end: Point) -> tuple[float, float]:
-    assert state.travel is not None, "a market is opened with its policy"
-    return (0.0, 0.0) if start == end else state.travel.leg(*start, *end, state.time_us / SECOND)
+def _leg(state: MarketState, spec: job_pb.JobSpec, start: Point, end: Point) -> tuple[float, float]:
+    if start == end:
+        return 0.0, 0.0
+    return measured_leg(state, start, end, priced_profile(state.roads, spec), state.time_us)[:2]
 
 
 def _corrected_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.JobSpec) -> float:
@@ -208,7 +210,7 @@ def _detour(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Poin
     if job.state != lifecycle.ASSIGNED:
         return 0, 0
     start = here if key_of(state.couriers[job.courier_id].plan[0]) == (job.job_id, FIRST) else _start(job)
-    (old_m, old_s), (new_m, new_s) = (_leg(state, start, _start(one)) for one in (job, changed))
+    (old_m, old_s), (new_m, new_s) = (_leg(state, job.spec, start, _start(one)) for one in (job, changed))
     if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
         return 0, 0  # the check of the plan refuses a pickup without a route
     return round(new_m - old_m), round(new_s - old_s)

@@ -12,9 +12,9 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.loads import Amounts, load_changes
 from dispatcher.market.jobs.promises import limits_us, ride_limit_us
-from dispatcher.market.jobs.schedule import Times, driving_us, in_one_visit, schedule
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, StopKey, is_open, key_of, progress_of, proof_of
-from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.jobs.schedule import driving_us, in_one_visit, schedule
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, is_open, key_of, progress_of, proof_of
+from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.units import Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -60,29 +60,24 @@ def optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
     return 0
 
 
-def route_metres(state: MarketState, start: Point, end: Point) -> int:
-    """Return the length of the route between two places, or 0 if there is no route."""
-    assert state.travel is not None, "a market is opened with its policy"
+def route_metres(state: MarketState, courier_id: str, start: Point, end: Point) -> int:
+    """Return the length of a courier's route between two places, or 0 if there is no route."""
     if start == end:
         return 0
-    metres, _ = state.travel.leg(*start, *end, state.time_us / SECOND)
+    metres, _ = travel_of(state, courier_id).leg(*start, *end, state.time_us / SECOND)
     return round(metres) if isfinite(metres) else 0
-
-
-def plan_times(state: MarketState, stops: Sequence[StopKey], here: Point, leaves_us: int, pace: float) -> list[Times]:
-    """Return the times of stops by the travel model, for a courier who leaves ``here`` at ``leaves_us``."""
-    assert state.travel is not None, "a market is opened with its policy"
-    visits = [state.visit(*stop) for stop in stops]
-    if state.job_rules.one_pickup:
-        visits = in_one_visit(visits, [stop.number for stop in stops])
-    return schedule(visits, driving_us(state.travel, here, visits, leaves_us, pace), leaves_us)
 
 
 def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
     """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
     plan = courier.plan[:]  # a slice is faster to go through
-    stops, pace = [key_of(stop) for stop in plan], pace_of(state, courier.courier_id, leaves_us)
-    for stop, times in zip(plan, plan_times(state, stops, here, leaves_us, pace), strict=True):
+    stops = [key_of(stop) for stop in plan]
+    visits = [state.visit(*stop) for stop in stops]
+    if state.job_rules.one_pickup:
+        visits = in_one_visit(visits, [stop.number for stop in stops])
+    travel, pace = travel_of(state, courier.courier_id), pace_of(state, courier.courier_id, leaves_us)
+    legs_us = driving_us(travel, here, visits, leaves_us, pace)
+    for stop, times in zip(plan, schedule(visits, legs_us, leaves_us), strict=True):
         set_time(stop.expected_time, times.begun_us)
 
 

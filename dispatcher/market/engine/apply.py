@@ -19,6 +19,7 @@ from dispatcher.market.operations import apply as operations
 from dispatcher.market.reviews import apply as reviews
 from dispatcher.market.rounds import apply as rounds
 from dispatcher.market.scheduling import apply as scheduling
+from dispatcher.market.travel.roads import legs_on_the_log
 from dispatcher.money import accounts
 from gig.v1 import events_pb2 as events_pb
 
@@ -38,7 +39,11 @@ def apply(state: MarketState, event: Event) -> None:
     body = event.WhichOneof("body")
     if event.HasField("request") and (request := event.request).call_key:
         state.requests[request.call_key] = KeptRequest(request, state.time_us, sequence)
-    _APPLY[body](state, event)
+    if state.roads.table is None and not event.road_legs:
+        _APPLY[body](state, event)
+    else:
+        with legs_on_the_log(state.roads, event):
+            _APPLY[body](state, event)
     if body in WITH_POSTINGS:
         accounts.post(state.balances, getattr(event, body).postings, event.time)
     if body in _WITH_EVIDENCE and (step := getattr(event, body)).HasField("evidence"):

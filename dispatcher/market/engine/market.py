@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any
 
 from dispatcher.core import commands
@@ -37,8 +37,8 @@ from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.scheduling import decide as scheduling
 from dispatcher.market.scheduling import series
-from dispatcher.market.travel.travel_models import roads_digest
-from geo.travel.models import TravelTime
+from dispatcher.market.travel.roads import check_roads
+from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -51,8 +51,6 @@ from matching.problem import Problem
 from matching.solve.assignment import Assignment
 
 Event = events_pb.Event
-Networks = Mapping[str, TravelTime]
-NO_NETWORKS: Networks = {}
 Decider = Callable[[MarketState, Any, int, Drafts], str]
 
 _DECIDERS: dict[type[commands.Command], Decider] = complete(
@@ -137,19 +135,19 @@ class Market:
         self.state = state if state is not None else MarketState()
 
     @classmethod
-    def restore(cls, saved: snapshot_pb.MarketSnapshot, networks: Networks = NO_NETWORKS) -> Market:
-        """Return the market of a snapshot. Raise PolicyError if ``networks`` lacks the policy's road network."""
-        return cls(snapshot.restore(saved, networks))
+    def restore(cls, saved: snapshot_pb.MarketSnapshot) -> Market:
+        """Return the market of a snapshot."""
+        return cls(snapshot.restore(saved))
 
     @classmethod
-    def new(cls, networks: Networks = NO_NETWORKS) -> Market:
-        """Return an empty market. ``networks``: road networks by name, which the policy may use."""
-        return cls(MarketState(networks=networks))
+    def new(cls, roads: Roads | None = None) -> Market:
+        """Return an empty market. ``roads``: as for ``use_roads``."""
+        return cls(MarketState(roads=roads or Roads()))
 
     @classmethod
-    def replay(cls, events: Iterable[Event], networks: Networks = NO_NETWORKS) -> Market:
+    def replay(cls, events: Iterable[Event]) -> Market:
         """Return the market that follows from a log."""
-        market = cls.new(networks)
+        market = cls()
         market.apply(events)
         return market
 
@@ -171,13 +169,13 @@ class Market:
     def resuming(self, now_us: int, *, secret: bytes) -> list[Event]:
         """Return the event of a market that is served again. It records the outage, for which no person is at fault.
 
-        ``secret``: used only if the log holds no secret yet.
+        ``secret``: used only if the log holds no secret yet. Raises PolicyError if the policy lacks its roads.
         """
+        check_roads(self.state.policy, self.state.roads)
         drafts = Drafts(self.state, now_us)
         away = duration(max(now_us - self.state.time_us, 0))
         secret = b"" if self.state.secret else secret
-        digest = roads_digest(self.state.policy, self.state.networks)
-        body = events_pb.MarketResumed(away=away, secret=secret, roads_digest=digest)
+        body = events_pb.MarketResumed(away=away, secret=secret, roads_digest=self.state.roads.digest)
         if (rules := rules_of(self.state.policy.time_zone)) != self.state.time_zone_rules:
             body.time_zone_rules = rules
         drafts.add(market_resumed=body)
@@ -222,6 +220,12 @@ class Market:
     def use_phones(self, phones: Phones) -> None:
         """From now on, hold the money that the positions of these phones do not support."""
         self.state.phones = phones
+
+    def use_roads(self, roads: Roads) -> None:
+        """Use these roads from the next ``opening`` or ``resuming`` on. ``apply`` then adds legs to the events."""
+        self.state.roads = roads
+        if self.state.travel is not None:
+            self.state.renew_travel()
 
     def count_time_away(self, now_us: int) -> None:
         """Count the time online that the phones' positions do not support. Call it every few seconds."""
@@ -405,4 +409,5 @@ class Market:
         """Take the state of another copy of this market, which must have applied the same number of events."""
         assert other.sequence == self.sequence, "the copy has caught up"
         other.state.phones = self.state.phones
+        other.use_roads(self.state.roads)
         self.state = other.state

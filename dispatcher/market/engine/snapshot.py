@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Mapping
 
 from dispatcher.core.medians import Observation, Recent
 from dispatcher.core.times import micros, timestamp
@@ -22,11 +21,9 @@ from dispatcher.market.rounds.state import Exclusion, job_row
 from dispatcher.market.scheduling import reservations
 from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.state import SeriesBook
-from dispatcher.market.travel.travel_models import travel_model, trips_of
+from dispatcher.market.travel.travel_models import trips_of
 from dispatcher.money import surge
 from dispatcher.money.surge import field_of
-from dispatcher.policy.defaults import time_zone_of
-from geo.travel.models import TravelTime
 from geo.zones.geojson import zones_of_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import snapshot_pb2 as pb
@@ -191,17 +188,16 @@ def _save_trips(state: MarketState, saved: pb.MarketSnapshot) -> None:
 # --- Restore
 
 
-def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> MarketState:
-    """Return the saved state. Raise PolicyError if ``networks`` lacks the road network of the policy."""
+def restore(saved: pb.MarketSnapshot) -> MarketState:
+    """Return the saved state."""
     state = MarketState(
-        networks=networks,
+        roads_digest=saved.roads_digest,
         market_id=saved.market_id,
         secret=saved.secret,
         sequence=saved.sequence,
         time_us=micros(saved.time),
         policy=saved.policy,
         earlier_policies=list(saved.earlier_policies),
-        travel=_restored_travel(saved, networks),
         time_zone_rules=saved.time_zone_rules,
         delays=_restored_delays(saved),
         zones=zones_of_log(saved.zones_geojson),
@@ -216,9 +212,15 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
         quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
         departed={row.courier_number: row.cell for row in saved.departed},
     )
-    state.note_roads(saved.roads_digest)
     state.outages.extend((micros(row.start), micros(row.end)) for row in saved.outages)
-    for restore_part in (_restore_learned, _restore_jobs, _restore_couriers, _restore_people, _restore_due):
+    for restore_part in (
+        _restore_travel,
+        _restore_learned,
+        _restore_jobs,
+        _restore_couriers,
+        _restore_people,
+        _restore_due,
+    ):
         restore_part(state, saved)
     return state
 
@@ -236,15 +238,14 @@ def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
     )
 
 
-def _restored_travel(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> TravelTime:
-    travel = travel_model(saved.policy, networks, time_zone_of(saved.policy, saved.time_zone_rules))
-    trips = trips_of(travel)
+def _restore_travel(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    state.renew_travel()
+    trips = trips_of(state.travel)
     if trips is not None:
         for row in saved.trips:
             trips.add_pair(row.from_cell, row.to_cell, row.trips, row.observed_ms, row.straight_ms)
         for row in saved.trips_by_hour:
             trips.add_hour(row.from_cell, row.to_cell, row.hour, row.trips, row.observed_ms, row.straight_ms)
-    return travel
 
 
 def _restore_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from datetime import UTC
 from typing import NamedTuple
@@ -30,13 +30,14 @@ from dispatcher.market.jobs.stops import NEVER, Visit, expected_visits, ready_us
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
-from dispatcher.market.travel.travel_models import roads_digest
+from dispatcher.market.travel.travel_models import move_learned_hours, travel_model
 from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
 from dispatcher.money.surge import SurgeField
 from dispatcher.policy.defaults import client_limits, time_zone_of
 from geo.positions.cells import CellCache, CellGrid
 from geo.travel.models import TravelTime
+from geo.travel.roads.model import Roads
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -82,12 +83,10 @@ class MarketState:
     policy: policy_pb.Policy = field(default_factory=policy_pb.Policy)
     # Earlier policies whose terms or guarantees can still apply to a job, shift or pay period; the oldest first
     earlier_policies: list[policy_pb.Policy] = field(default_factory=list)
-    # Loaded road networks by name. They do not come from the log.
-    networks: Mapping[str, TravelTime] = field(default_factory=dict)
-    # Digest of the road network that the market used last.
+    # The table and the router of a market that is served or simulated. They do not come from the log.
+    roads: Roads = field(default_factory=Roads)
+    # Digest of the table that the market uses according to its log; empty if it uses none.
     roads_digest: bytes = b""
-    # The name of a loaded road network whose files differ from those that earlier events used. Not in snapshots.
-    changed_network: str = ""
     # None in a simulation, which knows what its couriers do. They do not come from the log.
     phones: Phones | None = None
     # job id -> what positions have shown up to its last stop. Holds only jobs in progress.
@@ -206,12 +205,11 @@ class MarketState:
     def __post_init__(self) -> None:
         self.enforce(self.policy, self.time_zone_rules)
 
-    def note_roads(self, digest: bytes) -> None:
-        """Note the digest of the road network that the next events use, and whether the loaded one differs."""
-        self.roads_digest = digest
-        loaded = roads_digest(self.policy, self.networks)
-        if digest and loaded and digest != loaded:
-            self.changed_network = self.policy.travel.roads.network
+    def renew_travel(self) -> None:
+        """Make the travel model of the policy and the roads. It keeps what the previous one has learned."""
+        roads = self.roads if self.roads_digest or self.policy.travel.HasField("roads") else None
+        before, self.travel = self.travel, travel_model(self.policy, self.time_zone, roads, self.travel)
+        move_learned_hours(before, self.travel, self.time_us)
 
     def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
         """Put a policy into force, with the rules of its time zone."""

@@ -156,7 +156,7 @@ def _count_distance(state: MarketState, courier: courier_pb.Courier, position: P
     if at_us < clock.position_us:
         return
     if courier.job_ids:
-        clock.add_distance(plans.route_metres(state, clock.position, position))
+        clock.add_distance(plans.route_metres(state, courier.courier_id, clock.position, position))
     clock.position, clock.position_us = position, at_us
 
 

@@ -15,7 +15,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.model import FEWEST_JOBS, forecast
 from dispatcher.market.forecasts.state import ELSEWHERE, HOUR_US, hour_number
 from dispatcher.market.rounds.surge import WITHOUT_JOB, outcome_of
-from dispatcher.market.travel.speeds import paces
+from dispatcher.market.travel.speeds import paces, travel_of
 from geo.positions.cells import AREA_RESOLUTION, area_cell, cell_at, cell_name, cells_at, centre_of
 from geo.units import Ints, from_e7, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -51,7 +51,9 @@ def advise(state: MarketState, command: commands.RequestAdvice, now_us: int, dra
 
     centres = np.array([centre_of(cell) for cell in cells])
     origins = np.tile(here, (len(cells), 1))
-    _, travel_s = state.travel.legs(origins[:, 0], origins[:, 1], centres[:, 0], centres[:, 1], now_us / SECOND)
+    _, travel_s = travel_of(state, state.columns.ids[number]).legs(
+        origins[:, 0], origins[:, 1], centres[:, 0], centres[:, 1], now_us / SECOND
+    )
     stays = np.array(cells) == cell_at(*here, AREA_RESOLUTION)
     travel_s = np.where(stays, 0, travel_s * paces(state, np.array([number]), now_us))
     queue_s = np.array([(others[cell] + 1) / jobs[cell] for cell in cells]) * (HOUR_US / SECOND)

@@ -26,7 +26,8 @@ from dispatcher.market.jobs.stops import (
     wanted_us,
 )
 from dispatcher.market.payments.cash import check_cash
-from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.travel.roads import check_streets
+from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -132,6 +133,8 @@ def check_job(
         for number, end, at in _uses(job):
             if (end, *point_of(at)) not in present:
                 check_zones(state.zones, at, end, field_of(number, "place.position"))
+    if state.roads.profiles:
+        check_streets(state, job, set() if before is None else {point_of(at) for _, _, at in _uses(before)})
     if state.pauses:
         _check_intake(state, job, before, now_us)
     _check_windows(state, job, before, now_us, is_quoted=is_quoted)
@@ -201,10 +204,9 @@ def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None
 
 def _paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter[str]:
     """Count by zone the open stops that load during a pause, if the courier starts now from the last reached stop."""
-    assert state.travel is not None, "a market is opened with its policy"
     visits, passed = visits_of(job, state.job_rules.usual_service_us), stops_passed(job)
-    pace = pace_of(state, job.courier_id, now_us)
-    legs_us = driving_us(state.travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us, pace)
+    travel, pace = travel_of(state, job.courier_id), pace_of(state, job.courier_id, now_us)
+    legs_us = driving_us(travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us, pace)
     times = dict(zip(stop_numbers(job.spec)[passed:], schedule(visits[passed:], legs_us, now_us), strict=True))
     pauses = (
         find_pause(state, at, max(times[number].reached_us, visits[number].after_us))

@@ -6,19 +6,16 @@ from collections.abc import Sequence
 
 from dispatcher.core.times import LATEST_US, micros, rounded_us
 from dispatcher.market.jobs.parameters import JobRules
-from dispatcher.market.jobs.schedule import Trip
+from dispatcher.market.jobs.schedule import Trip, paced_us
 from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, deadline_us, legs_of, ready_us, visits_of, wanted_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
 
-def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None, pace: float = 1.0) -> Trip:
-    """Return the trip of a job over its priced legs. Unless ``begins_us`` is given, it begins when the job is ready.
-
-    ``pace``: that of a courier, for their own times. Prices and promises do not depend on it.
-    """
+def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> Trip:
+    """Return the trip of a job over its priced legs. Without ``begins_us``, it begins when the job is ready."""
     begins_us = ready_us(job) if begins_us is None else begins_us
-    return Trip.of(visits_of(job, rules.usual_service_us), legs_of(job), begins_us, pace)
+    return Trip.of(visits_of(job, rules.usual_service_us), paced_us(legs_of(job)), begins_us)
 
 
 def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> int | None:
@@ -69,7 +66,7 @@ def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:
     if not any(visit.is_hard for visit in visits):
         return NEVER
     hard = [visit._replace(before_us=visit.closes_us) for visit in visits]
-    return Trip.of(hard, legs_of(job), wanted_us(job)).latest_start_us
+    return Trip.of(hard, paced_us(legs_of(job)), wanted_us(job)).latest_start_us
 
 
 def limits_us(job: job_pb.Job, rules: JobRules, number: int, visit: Visit) -> tuple[int, int]:

@@ -52,7 +52,7 @@ def driving_us(travel: TravelTime, start: Point, visits: Iterable[Visit], at_us:
     return legs_us
 
 
-def paced_us(legs: Iterable[Leg], pace: float) -> list[int]:
+def paced_us(legs: Iterable[Leg], pace: float = 1.0) -> list[int]:
     """Return the driving time of priced legs for a courier with this pace."""
     return [round(leg.seconds * SECOND * pace) for leg in legs]
 
@@ -84,10 +84,10 @@ class Trip(NamedTuple):
     times: Sequence[Times]
 
     @classmethod
-    def of(cls, visits: Sequence[Visit], legs: Iterable[Leg], begins_us: int, pace: float = 1.0) -> Trip:
+    def of(cls, visits: Sequence[Visit], legs_us: Iterable[int], begins_us: int) -> Trip:
         """Return the trip whose first stop begins at ``begins_us`` (market time), whatever its window says."""
         first = visits[FIRST]._replace(after_us=0)
-        return cls(visits, schedule([first, *visits[1:]], paced_us(legs, pace), begins_us - first.setup_us))
+        return cls(visits, schedule([first, *visits[1:]], legs_us, begins_us - first.setup_us))
 
     @property
     def duration_us(self) -> int:

@@ -12,7 +12,7 @@ from dispatcher.core.formatting import exact_duration_text
 from dispatcher.core.times import SECOND
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.promises import trip_of
-from dispatcher.market.jobs.schedule import Trip
+from dispatcher.market.jobs.schedule import Trip, paced_us
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
@@ -26,6 +26,7 @@ from dispatcher.market.jobs.stops import (
     stops_passed,
     visits_of,
 )
+from dispatcher.market.travel.roads import MeasuredLeg, measured_leg, priced_profile
 from dispatcher.money.prices import Served
 from dispatcher.money.tariffs import MOST
 from geo.units import Point
@@ -53,11 +54,13 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
     visits = visits_of(job, state.job_rules.usual_service_us)
     legs = [Leg(0, 0)] if driven is None else legs_of(job)[: stops_passed(job)]
     start, done = driven or Driven(visits[FIRST].point, Leg(0, 0))
+    profile = priced_profile(state.roads, job.spec)
     for number in stop_numbers(job.spec)[len(legs) :]:
-        left = _leg(state, start, visits[number].point, leaves_us, number)
+        measured = measured_leg(state, start, visits[number].point, profile, leaves_us)
+        left, job.trip_source = _rounded(measured, number), max(job.trip_source, measured.source)
         legs.append(Leg(done.metres + left.metres, done.seconds + left.seconds))
         start, done = visits[number].point, Leg(0, 0)
-    trip = Trip.of(visits, legs, leaves_us if driven is None else _begun_us(state, job))
+    trip = Trip.of(visits, paced_us(legs), leaves_us if driven is None else _begun_us(state, job))
     set_legs(job, legs, -(-trip.duration_us // SECOND) - sum(leg.seconds for leg in legs))
     _check_length(job, trip, state.job_rules.longest_trip_s)
 
@@ -79,8 +82,10 @@ def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now
     planned = legs_of(job)[number]
     stop = progress_of(job)[before]
     is_skipped = stop.failed and not stop.arrived_us  # the courier may never have been there
-    least = Leg(0, 0) if is_skipped else _leg(state, visits[before].point, here, now_us, number)
-    left = _leg(state, here, visits[number].point, now_us, number)
+    profile, least = priced_profile(state.roads, job.spec), Leg(0, 0)
+    if not is_skipped:
+        least = _rounded(measured_leg(state, visits[before].point, here, profile, now_us), number)
+    left = _rounded(measured_leg(state, here, visits[number].point, profile, now_us), number)
     metres, seconds = planned.metres - left.metres, planned.seconds - left.seconds
     return Driven(here, Leg(max(metres, least.metres), max(seconds, least.seconds)))
 
@@ -101,14 +106,13 @@ def check_price(highest: int, currency_code: str) -> None:
         raise InvalidField(_LAST_POSITION, text, "TOO_DEAR")
 
 
-def _leg(state: MarketState, start: Point, end: Point, leaves_us: int, number: int) -> Leg:
-    """Return the leg to the stop with this number, or a part of it.
+def _rounded(leg: MeasuredLeg, number: int) -> Leg:
+    """Return the leg to the stop with this number, or a part of it, in whole numbers.
 
     Metres are rounded to the nearest integer. Seconds are rounded up, so that a promise of exactly this duration can be
     kept; rounding to microseconds first removes errors of floating-point numbers.
     """
-    assert state.travel is not None, "a market is opened with its policy"
-    metres, seconds = state.travel.leg(*start, *end, leaves_us / SECOND)
+    metres, seconds, _ = leg
     if not (0 <= metres <= LONGEST_TRIP and 0 <= seconds <= LONGEST_TRIP):
         raise InvalidField(field_of(number, "place.position"), "cannot be reached from the stop before it", "NO_WAY")
     return Leg(round(metres), ceil(round(seconds, 6)))

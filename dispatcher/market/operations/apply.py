@@ -14,7 +14,6 @@ from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.rounds.state import job_rows, update_zone_columns
 from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.reservations import reschedule
-from dispatcher.market.travel.travel_models import move_learned_hours, travel_model
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.surge import SurgeField
 from geo.zones.geojson import zones_of_log
@@ -108,9 +107,10 @@ def market_opened(state: MarketState, event: Event) -> None:
 
 def market_resumed(state: MarketState, event: Event) -> None:
     state.secret = event.market_resumed.secret or state.secret
-    state.note_roads(event.market_resumed.roads_digest)
+    state.roads_digest = event.market_resumed.roads_digest
     if event.market_resumed.time_zone_rules:
-        _enforce(state, state.policy, event.market_resumed.time_zone_rules)
+        state.enforce(state.policy, event.market_resumed.time_zone_rules)
+    state.renew_travel()
     away_us = span(event.market_resumed.away)
     state.outages.append((state.time_us - away_us, state.time_us))
     oldest_us = state.time_us - span(state.policy.ratings.window) - span(state.policy.jobs.max_wait)
@@ -121,14 +121,15 @@ def market_resumed(state: MarketState, event: Event) -> None:
 def policy_set(state: MarketState, event: Event) -> None:
     before, matching = state.policy.surge, state.policy.matching
     state.earlier_policies = _agreed_policies(state) if event.policy_set.keeps_terms else []
-    _enforce(state, event.policy_set.policy, event.policy_set.time_zone_rules)
+    state.roads_digest = event.policy_set.roads_digest
+    state.enforce(event.policy_set.policy, event.policy_set.time_zone_rules)
+    state.renew_travel()
     release(state, types_pb.SUBJECT_KIND_POLICY)
     if state.announced is not None and micros(state.announced.effective_time) <= state.time_us:
         state.announced = None
     if not state.policy.HasField("surge") or state.policy.surge.resolution != before.resolution:
         state.surge = SurgeField()
         state.departed.clear()
-    state.note_roads(event.policy_set.roads_digest)
     _recompute_queue(state)
     for job_id in state.queue:
         state.push_wait_limit(state.jobs[job_id])
@@ -142,13 +143,6 @@ def policy_set(state: MarketState, event: Event) -> None:
     _reschedule_jobs(state, matching)
     for series in state.series.active():
         push_series(state, series)
-
-
-def _enforce(state: MarketState, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
-    """Put a policy into force with its travel model, which keeps what the previous one has learned."""
-    state.enforce(policy, time_zone_rules)
-    before, state.travel = state.travel, travel_model(policy, state.networks, state.time_zone, state.travel)
-    move_learned_hours(before, state.travel, state.time_us)
 
 
 def _reschedule_jobs(state: MarketState, before: policy_pb.MatchingPolicy) -> None:

@@ -236,7 +236,7 @@ def _fill_pickup_route(
     here = point_of(state.last_position(chosen.courier_id, chosen.seen))
     for stop in offer.plan:
         there = state.visit(*key_of(stop)).point
-        offer.pickup_distance_metres += route_metres(state, here, there)
+        offer.pickup_distance_metres += route_metres(state, chosen.courier_id, here, there)
         here = there
         if key_of(stop) == (job.job_id, FIRST):
             set_span(offer.pickup_duration, max(micros(stop.expected_time) - now_us, 0))

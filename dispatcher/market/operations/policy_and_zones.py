@@ -14,8 +14,8 @@ from dispatcher.market.jobs.checks import check_at_most
 from dispatcher.market.jobs.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.scheduling.decide import end_with_terms
-from dispatcher.market.travel.travel_models import roads_digest, travel_model
-from dispatcher.policy.defaults import fill_in, time_zone_of
+from dispatcher.market.travel.roads import check_roads
+from dispatcher.policy.defaults import fill_in
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson
 from gig.v1 import events_pb2 as events_pb
@@ -30,7 +30,7 @@ def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, dra
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
     if state.policy.version:
         _check_caps(state, command.policy, now_us)
-    travel_model(command.policy, state.networks, time_zone_of(command.policy))
+    check_roads(command.policy, state.roads)
     urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, command.policy)
     earliest_us = now_us if urgent else now_us + span(state.policy.notice_period)
     effective_us = max(earliest_us, now_us) if command.effective_us is None else command.effective_us
@@ -78,7 +78,7 @@ def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, draf
     policy = copied(chosen)
     fill_in(policy)
     policy.version = state.policy.version + 1
-    digest = roads_digest(policy, state.networks)
+    digest = state.roads.digest
     body = events_pb.PolicySet(policy=policy, operator_id=operator_id, roads_digest=digest, keeps_terms=True)
     body.time_zone_rules = rules_of(policy.time_zone)
     drafts.add(policy_set=body)

@@ -76,7 +76,6 @@ from dispatcher.market.queries.people import (
 )
 from dispatcher.market.queries.policy_and_zones import (
     announced_policy,
-    changed_network,
     fare_tariff,
     find_pause,
     forecast,
@@ -99,7 +98,6 @@ __all__ = [
     "announced_policy",
     "balance",
     "blocked_with",
-    "changed_network",
     "check_erasable",
     "check_not_reviewed",
     "client_limit_status",

@@ -75,11 +75,6 @@ def surge(market: Market) -> SurgeField:
     return market.state.surge
 
 
-def changed_network(market: Market) -> str:
-    """Return the name of a loaded road network whose files differ from those that earlier events used, or ""."""
-    return market.state.changed_network
-
-
 def travel(market: Market) -> TravelTime:
     """Return the travel-time model of the policy in force."""
     assert market.state.travel is not None, "a market is opened with its policy"

@@ -124,7 +124,7 @@ def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_p
         if stop_number == FIRST and job_id in accepted:
             job = state.jobs[job_id]
             job.announced_pickup_time.CopyFrom(stop.expected_time)
-            job.pickup_distance_metres = plans.route_metres(state, before, here)
+            job.pickup_distance_metres = plans.route_metres(state, courier.courier_id, before, here)
     update_plan_columns(state, courier)
 
 

@@ -15,7 +15,7 @@ from dispatcher.market.couriers.state import NOWHERE, OPEN_ENDED
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import NEVER
 from dispatcher.market.rounds.state import INTEGER_COLUMNS, QueuedJob, QueuedStop
-from dispatcher.market.travel.speeds import paces
+from dispatcher.market.travel.speeds import paces, profiles
 from geo.units import Floats, Ints, from_e7_array, whole_columns
 from matching.filters.registry import EligibilityFilter
 from matching.problem import (
@@ -177,6 +177,7 @@ def courier_columns(
         ),
         starts_in_s=np.maximum(start_us - now_us, 0) / SECOND,
         pace=paces(state, numbers, now_us),
+        profile=profiles(state, numbers),
         free_later=later,
         income_gap=_income_gap(state, numbers, now_us),
         destination_latitude=homes[0],

@@ -11,11 +11,12 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.loads import largest_load
-from dispatcher.market.jobs.schedule import paced_us, schedule
-from dispatcher.market.jobs.stops import is_expected, keys_of, legs_of, plan_stop, ready_us, stops_of
+from dispatcher.market.jobs.schedule import schedule
+from dispatcher.market.jobs.stops import is_expected, keys_of, plan_stop, ready_us, stops_of
 from dispatcher.market.payments.cash import cash_due
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.money.prices import surge_of
 from dispatcher.money.tariffs import saturated
 from geo.positions.cells import area_cell
@@ -151,7 +152,7 @@ def _fill_direct_plan(
     """Add the stops of a single job, for a courier without others."""
     couriers, courier = round_.problem.couriers, assignment.candidates.courier.item(edge)
     arrival_s = couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
-    legs_us = paced_us(legs_of(job), couriers.pace.item(courier))
+    legs_us = courier_legs_us(state, job, offer.courier_id, round_.as_of_us)
     times = schedule(state.visits(job.job_id), legs_us, round_.as_of_us + rounded_us(arrival_s * SECOND))
     offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
 

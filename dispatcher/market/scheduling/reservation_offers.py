@@ -12,15 +12,15 @@ from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.promises import trip_of
-from dispatcher.market.jobs.schedule import driving_us
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, keys_of, plan_stop, wanted_us
+from dispatcher.market.jobs.schedule import Trip, driving_us
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, keys_of, plan_stop, ready_us, visits_of, wanted_us
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.rounds.state import job_row
 from dispatcher.market.scheduling.reservations import reserved_jobs, scheduling_of
-from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.travel.roads import courier_legs_us
+from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -139,12 +139,17 @@ def problem_of_reservation(
 
 def overlap(state: MarketState, courier_id: str, one: job_pb.Job, other: job_pb.Job) -> bool:
     """Return whether a courier could not do both scheduled jobs, one after the other, and be in time."""
-    pace = pace_of(state, courier_id, wanted_us(one))
-    first, second = (trip_of(job, state.job_rules, pace=pace) for job in sorted((one, other), key=wanted_us))
+    travel, pace = travel_of(state, courier_id), pace_of(state, courier_id, wanted_us(one))
+    first, second = (_own_trip(state, job, courier_id) for job in sorted((one, other), key=wanted_us))
     end_us = first.times[LAST].left_us
-    assert state.travel is not None, "a market is opened with its policy"
-    (leg_us,) = driving_us(state.travel, first.visits[LAST].point, second.visits[:1], end_us, pace)
+    (leg_us,) = driving_us(travel, first.visits[LAST].point, second.visits[:1], end_us, pace)
     return end_us + leg_us + span(scheduling_of(state, one).slack) > second.times[FIRST].reached_us
+
+
+def _own_trip(state: MarketState, job: job_pb.Job, courier_id: str) -> Trip:
+    """Return the trip of a job for one courier, from when it is ready."""
+    legs_us = courier_legs_us(state, job, courier_id, wanted_us(job))
+    return Trip.of(visits_of(job, state.job_rules.usual_service_us), legs_us, ready_us(job))
 
 
 def fill_reservation_offer(
@@ -158,7 +163,7 @@ def fill_reservation_offer(
     offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
     offer.pickup_distance_metres = round(float(candidates.metres[0]))
     set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
-    times = trip_of(job, state.job_rules, pace=pace_of(state, offer.courier_id, wanted_us(job))).times
+    times = _own_trip(state, job, offer.courier_id).times
     offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
     _fill_reason(offer.reason, state, choice)
 

@@ -19,7 +19,7 @@ from dispatcher.market.jobs.promises import promise_us
 from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, has_ordered_time, key_of, plan_stop, progress_of
-from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.travel.speeds import pace_of, travel_of
 from dispatcher.market.travel.stop_times import expected_visit
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -129,9 +129,8 @@ def _plan_times(
     # If the first stop changes, the courier cannot have started for it before now.
     same_first_stop = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_first_stop else max(position_us, now_us)
-    assert state.travel is not None, "a market is opened with its policy"
-    pace = pace_of(state, courier.courier_id, start_us)
-    legs = driving_us(state.travel, here, [state.visit(*stop) for stop in stops], start_us, pace)
+    travel, pace = travel_of(state, courier.courier_id), pace_of(state, courier.courier_id, start_us)
+    legs = driving_us(travel, here, [state.visit(*stop) for stop in stops], start_us, pace)
     return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
@@ -151,8 +150,7 @@ def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> N
         has_ordered_time(state.visits(job_id), began_us) or state.jobs[job_id].HasField("change")
         for job_id in state.couriers[job.courier_id].job_ids
     ):
-        assert state.travel is not None, "a market is opened with its policy"
-        _, model_s = state.travel.leg(*start, *end, began_us / SECOND)
+        _, model_s = travel_of(state, job.courier_id).leg(*start, *end, began_us / SECOND)
         state.delays.add_leg(model_s, (at_us - began_us) / SECOND / pace_of(state, job.courier_id, began_us))
 
 

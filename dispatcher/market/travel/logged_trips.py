@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable
 
 import numpy as np
 
@@ -10,27 +10,9 @@ from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
 from dispatcher.market.reviews.plausibility import COMPLETED
-from dispatcher.market.travel.speeds import CITY_MPS
 from dispatcher.market.travel.travel_learning import driven_trip
 from geo.travel.evaluation import Trips
-from geo.travel.models import StraightLine, TravelTime
 from gig.v1 import events_pb2 as events_pb
-
-
-class _AnyNetwork(Mapping[str, TravelTime]):
-    """Returns a placeholder for any network name, because the extracted trips do not depend on the network."""
-
-    def __getitem__(self, name: str) -> TravelTime:
-        return StraightLine(1.3, (CITY_MPS,))
-
-    def __contains__(self, name: object) -> bool:
-        return True
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(())
-
-    def __len__(self) -> int:
-        return 0
 
 
 def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
@@ -39,7 +21,7 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
     Trips with an implausible report of their pickup or completion are left out. Raises DamagedLog if an event cannot
     be applied.
     """
-    market, rows = Market.new(_AnyNetwork()), {}
+    market, rows = Market.new(), {}
     for event in events:
         if event.HasField("job_completed") and event.job_completed.job_id in market.state.direct:
             job = market.state.job(event.job_completed.job_id)

@@ -1,4 +1,4 @@
-"""Say how fast each courier is, as a pace: the factor on the travel model's seconds.
+"""Say which roads each courier takes, and how fast they are, as a pace: the factor on the travel model's seconds.
 
 The pace is the model's speed divided by the courier's. A courier has the policy's speed for their vehicle, or the
 model's if the policy has none. They may state a lower speed. A higher one counts only if the policy trusts it, because
@@ -13,19 +13,55 @@ from dispatcher.core.times import SECOND
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.rounds.state import vehicle_mask
 from geo.travel.learned import LearnedTravel
-from geo.travel.models import Planar, StraightLine, TravelTime
+from geo.travel.models import PROFILE_MPS, Planar, Profile, StraightLine, TravelTime
+from geo.travel.roads.model import by_profile, uses_roads
 from geo.units import Floats, Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
 
 # The speed of city traffic, in m/s. A road network has no single speed, so its times count as times at this one.
-CITY_MPS = 5.5
+CITY_MPS: float = PROFILE_MPS.item(Profile.CAR)
+# The profile of each type of vehicle.
+PROFILES: dict[int, Profile] = {
+    types_pb.VEHICLE_TYPE_CAR: Profile.CAR,
+    types_pb.VEHICLE_TYPE_VAN: Profile.CAR,
+    types_pb.VEHICLE_TYPE_MOTORCYCLE: Profile.CAR,
+    types_pb.VEHICLE_TYPE_BICYCLE: Profile.BICYCLE,
+    types_pb.VEHICLE_TYPE_FOOT: Profile.FOOT,
+}
+
+# --- Profiles
+
+
+def profile_of(state: MarketState, courier_id: str) -> Profile:
+    """Return the profile of a courier's vehicle; CAR for an id that is empty or has never been online."""
+    courier = state.couriers.get(courier_id)
+    return Profile.CAR if courier is None else PROFILES.get(courier.profile.vehicle_type, Profile.CAR)
+
+
+def profiles(state: MarketState, numbers: Ints) -> Ints:
+    """Return the profiles of the couriers with these numbers, shape (n,). Without roads, all are CAR."""
+    found = np.zeros(numbers.size, np.int64)
+    if state.travel is not None and uses_roads(state.travel):
+        for vehicle, profile in PROFILES.items():
+            found[state.columns.vehicle[numbers] == vehicle_mask([vehicle])] = profile
+    return found
+
+
+def travel_of(state: MarketState, courier_id: str) -> TravelTime:
+    """Return the travel model along the routes of a courier's vehicle. Multiply its seconds by their pace."""
+    assert state.travel is not None, "a market is opened with its policy"
+    return by_profile(state.travel, profile_of(state, courier_id))
+
+
+# --- Paces
 
 
 def model_mps(travel: TravelTime | None, at_us: int) -> float:
     """Return the speed for which a travel model gives its times, in m/s."""
     if isinstance(travel, LearnedTravel):
-        travel = travel.straight
+        travel = travel.base
     if isinstance(travel, StraightLine):
         return travel.speed(at_us / SECOND)
     return travel.metres_per_minute / 60 if isinstance(travel, Planar) else CITY_MPS

@@ -18,10 +18,11 @@ from dispatcher.market.jobs.parameters import position_limit_us
 from dispatcher.market.jobs.schedule import driving_us
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of
 from dispatcher.market.travel.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
-from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.travel.speeds import pace_of, profile_of, travel_of
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from geo.travel.models import great_circle_m, one_great_circle_m
+from geo.travel.roads.model import by_profile
 from geo.units import Floats, Point, from_e7_array
 from gig.v1 import job_pb2 as job_pb
 
@@ -99,7 +100,8 @@ class JobCouriers:
         # A courier whose plan was lost goes nowhere.
         ends = [state.visit(*view.stops[view.passed]).point if view.stops else view.position.point for view in views]
         to_latitude, to_longitude = np.array(ends).T
-        _, to_next_s = state.travel.legs(latitude, longitude, to_latitude, to_longitude, now_us / SECOND)
+        travel = by_profile(state.travel, np.array([profile_of(state, job.courier_id) for job in jobs]))
+        _, to_next_s = travel.legs(latitude, longitude, to_latitude, to_longitude, now_us / SECOND)
         return {
             view.job.job_id: _shown(state, view, self._legs_us(state, view, seconds, now_us), now_us)
             for view, seconds in zip(views, to_next_s.tolist(), strict=True)
@@ -132,12 +134,12 @@ class JobCouriers:
         """Return the driving time to each stop that lies ahead. Legs between stops are computed once for each plan."""
         if not view.stops:
             return []
-        assert state.travel is not None, "a market is opened with its policy"
         number = state.courier_index[view.job.courier_id]
         rows, known = plans.rows_of(state, number), self._legs.get(number)
         if known is None or known[0] is not rows:
             first, *later = (state.visit(*stop) for stop in view.stops)
-            known = self._legs[number] = rows, driving_us(state.travel, first.point, later, now_us)
+            legs_us = driving_us(travel_of(state, view.job.courier_id), first.point, later, now_us)
+            known = self._legs[number] = rows, legs_us
         pace = pace_of(state, view.job.courier_id, now_us)
         return [rounded_us(leg_us * pace) for leg_us in (to_next_s * SECOND, *known[1][view.passed :])]
 

@@ -8,9 +8,10 @@ from dispatcher.core.complete import complete
 from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import has_ordered_time, places_of, point_of, progress_of
-from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.travel.speeds import pace_of, profile_of
 from geo.travel.learned import LearnedTravel
-from geo.travel.models import local_hour
+from geo.travel.models import local_hour, one_great_circle_m
+from geo.travel.roads.model import by_profile
 from geo.travel.trips import TripUse
 from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
@@ -64,8 +65,8 @@ def use_of(state: MarketState, job: job_pb.Job, end_us: int, *, is_flagged: bool
     if not isinstance(travel, LearnedTravel) or job.job_id not in state.direct:
         return UNSPECIFIED
     trip = driven_trip(state, job, end_us)
-    metres, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
-    use = _ON_THE_LOG[travel.bounds.use_of(metres / travel.straight.circuity, trip.taken_us / SECOND, straight_s)]
+    metres, base_s = one_great_circle_m(*trip.start, *trip.end), _base_s(state, travel, job, trip)
+    use = _ON_THE_LOG[travel.bounds.use_of(metres, trip.taken_us / SECOND, base_s)]
     return FLAGGED if use == LEARNED and (is_flagged or state.direct[job.job_id]) else use
 
 
@@ -76,7 +77,12 @@ def learn(state: MarketState, job: job_pb.Job, use: events_pb.TripUse) -> None:
     if not direct or use != LEARNED or not isinstance(travel, LearnedTravel):
         return
     trip, trips = driven_trip(state, job, micros(job.end_time)), travel.trips
-    _, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
     cells = trips.cell_at(*trip.start), trips.cell_at(*trip.end)
-    hour = local_hour(trip.left_us / SECOND, travel.straight.zone)
-    trips.add(*cells, hour, 1, trip.taken_us // 1000, rounded_us(straight_s * 1000))
+    hour = local_hour(trip.left_us / SECOND, travel.zone)
+    trips.add(*cells, hour, 1, trip.taken_us // 1000, rounded_us(_base_s(state, travel, job, trip) * 1000))
+
+
+def _base_s(state: MarketState, travel: LearnedTravel, job: job_pb.Job, trip: DrivenTrip) -> float:
+    """Return the seconds of a trip by the model that the learned one corrects."""
+    base = by_profile(travel.base, profile_of(state, job.courier_id))
+    return base.leg(*trip.start, *trip.end, trip.left_us / SECOND)[1]

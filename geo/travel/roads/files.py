@@ -12,6 +12,7 @@ from zipfile import BadZipFile
 
 import numpy as np
 
+from geo.travel.models import Profile
 from geo.travel.roads.network import Network
 from geo.travel.roads.routing import Router
 
@@ -52,6 +53,14 @@ class Roads(Router):
         content = _content(path)
         super().__init__(_network(content, path))
         self.path, self.name, self.digest = path, Path(path).name, hashlib.sha256(content).digest()
+
+    profiles = (Profile.CAR,)
+
+    def on(self, profile: object) -> Roads:  # noqa: ARG002
+        return self
+
+    def street_distance_m(self, latitude: float, longitude: float) -> float:  # noqa: ARG002
+        return 0.0
 
     def __reduce__(self) -> tuple[object, tuple[str, bytes]]:
         """Pickle the path, so that other processes open the file themselves."""

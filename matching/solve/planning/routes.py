@@ -14,6 +14,7 @@ from functools import cache
 
 import numpy as np
 
+from geo.travel.roads.model import by_profile
 from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.costs import overdue_cost, return_s, time_price
@@ -174,28 +175,33 @@ class RouteCosts:
         self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
 
     def _leg_table(self) -> Floats | None:
-        """Return the seconds from every node to every stop, or None if there are too many. Legs to END are 0."""
-        count, targets = self.nodes.latitude.size, self._first_start
-        if count * targets > MAX_TABLE:
+        """Return the seconds of each profile from every node to every stop, or None if there are too many.
+
+        Legs to END are 0.
+        """
+        count, targets, used = self.nodes.latitude.size, self._first_start, self.problem.couriers.profiles
+        if len(used) * count * targets > MAX_TABLE:
             return None
-        table = np.zeros((count, targets + 1))
-        table[:END, :targets] = self._model_s(np.arange(count - 1)[:, None], np.arange(targets))
+        table = np.zeros((max(used, default=0) + 1, count, targets + 1))
+        for profile in used:
+            table[profile, :END, :targets] = self._model_s(np.arange(count - 1)[:, None], np.arange(targets), profile)
         return table
 
-    def _model_s(self, start: Ints, end: Ints) -> Floats:
+    def _model_s(self, start: Ints, end: Ints, profile: Ints | int) -> Floats:
         nodes = self.nodes
         places = nodes.to_latitude[start], nodes.to_longitude[start], nodes.latitude[end], nodes.longitude[end]
-        seconds = finite(self.problem.travel.legs(*places, self.problem.at_s)[1])
+        seconds = finite(by_profile(self.problem.travel, profile).legs(*places, self.problem.at_s)[1])
         self.budget.count(LEG_WORK * seconds.size)
         return seconds
 
-    def legs_s(self, start: Ints, end: Ints) -> Floats:
-        """Return the travel model's seconds between nodes of equal shape."""
+    def legs_s(self, start: Ints, end: Ints, profile: Ints | int) -> Floats:
+        """Return the travel model's seconds between nodes of equal shape, for profiles that occur. They broadcast."""
         if self._table is not None:
-            known_s: Floats = self._table.take(start * self._table.shape[1] + end)
+            _, count, targets = self._table.shape
+            known_s: Floats = self._table.take(start * targets + (end + profile * (count * targets)))
             return known_s
         seconds, exists = np.zeros(end.shape), end != END
-        seconds[exists] = self._model_s(start[exists], end[exists])
+        seconds[exists] = self._model_s(start[exists], end[exists], np.broadcast_to(profile, end.shape)[exists])
         return seconds
 
     def _binding_loads(self) -> list[tuple[Ints, Ints]]:
@@ -226,7 +232,7 @@ class RouteCosts:
     def times(self, routes: Ints, courier: Ints) -> tuple[Floats, Floats, Floats]:
         """Return when each node is served, the driving time to it, and the least time since the node before it."""
         nodes, couriers, previous = self.nodes, self.problem.couriers, self.previous(routes, courier)
-        driving_s = step_s = self.legs_s(previous, routes) * couriers.pace[courier]
+        driving_s = step_s = self.legs_s(previous, routes, couriers.profile[courier]) * couriers.pace[courier]
         if self._has_service:
             step_s = nodes.stay_s[previous] + driving_s + nodes.service_s[routes]
         if self.problem.sharing.one_pickup:
@@ -291,10 +297,8 @@ class RouteCosts:
             return rows
         last, courier = last[rows], courier[rows]
         reserved = couriers.reserved_latitude[courier], couriers.reserved_longitude[courier]
-        _, onward_s = self.problem.travel.legs(
-            nodes.to_latitude[last], nodes.to_longitude[last], *reserved, self.problem.at_s
-        )
-        late: Ints = rows[end_s[rows] + onward_s * couriers.pace[courier] > couriers.reserved_in_s[courier]]
+        _, onward_s = self.problem.legs(courier, nodes.to_latitude[last], nodes.to_longitude[last], *reserved)
+        late: Ints = rows[end_s[rows] + onward_s > couriers.reserved_in_s[courier]]
         return late
 
     # --- Insertion

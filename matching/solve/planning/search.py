@@ -196,7 +196,9 @@ class RouteSearch:
         pickup = 2 * np.arange(plan.courier.size)
         centre = self._random.choice(pickup, (min(1 + pickup.size // JOBS_PER_RUIN, MOST_RUINS), 1))
         ready_s = self._costs.nodes.earliest_s
-        apart_s = self._costs.legs_s(*np.broadcast_arrays(centre, pickup)) + abs(ready_s[centre] - ready_s[pickup]) / 2
+        centres, pickups = np.broadcast_arrays(centre, pickup)
+        between_s = self._costs.legs_s(centres, pickups, self._costs.problem.couriers.profiles[0])
+        apart_s = between_s + abs(ready_s[centre] - ready_s[pickup]) / 2
         apart_s += RUIN_NOISE_S * self._random.random(apart_s.shape)
         nearest = np.argsort(apart_s, axis=1)[:, : self._random.integers(3, LARGEST_RUIN + 1)]
         changed = self._without_jobs(plan, np.unique(nearest))

@@ -12,7 +12,6 @@ from dispatcher.core.events import Use, bodies_for, couriers_of, held_job, jobs_
 from dispatcher.core.times import STEPS, occurred_us
 from dispatcher.log.files import LogFileError, read_log, skipped_in
 from dispatcher.market import Market, queries
-from geo.travel.models import StraightLine, TravelTime
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from services.analysis.tables.files import Choice, Output, Report, TableFiles, output_folder
@@ -29,23 +28,13 @@ _WITH_ACTIVITY = bodies_for(Use.ACTIVITY)
 _OF_OFFERS = ("offer_made", "offer_answered")
 
 
-class StraightRoads(dict[str, TravelTime]):
-    """Replaces every road network by straight lines: no column depends on the routes of couriers."""
-
-    def __contains__(self, name: object) -> bool:
-        return True
-
-    def __missing__(self, name: str) -> TravelTime:
-        return StraightLine(circuity=1.3, speeds_mps=(8.0,))
-
-
 class Replay:
     """The market, and the rows that follow from its state."""
 
     def __init__(self, output: Output) -> None:
         self._files = TableFiles(RECORD_TABLES, output)
         self._rows = RecordRows(self._files)
-        self._market = Market.new(StraightRoads())
+        self._market = Market.new()
         # The record of each job, serialized once the job has ended, which takes less memory.
         self._jobs: dict[str, job_pb.Job | bytes] = {}
 

@@ -239,9 +239,11 @@ def _evaluated(
     fitted = fitted_straight_line(learn, _circuity(policy))
     models: dict[str, TravelTime] = {}
     if policy.travel.HasField("straight_line"):
-        models["the log's policy"] = travel_model(policy, {}, trips.zone)
+        models["the log's policy"] = travel_model(policy, trips.zone)
     models["straight line, fitted"] = fitted
-    models["learned"] = LearnedTravel(fitted, fitted_trip_times(learn, fitted, resolution), prior_trips)
+    models["learned"] = LearnedTravel(
+        fitted, fitted_trip_times(learn, fitted, resolution), prior_trips, zone=fitted.zone
+    )
     for name, network in roads.items():
         test = test.select(np.isfinite(predicted_s(network, test)))
         if not len(test):

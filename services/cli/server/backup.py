@@ -27,7 +27,6 @@ from services.cli import options
 from services.cli.failures import report_violations
 from services.cli.output import progress
 from services.cli.stored_log import database, length_of, stored_log
-from services.local.roads import networks
 from services.runtime.settings import Settings
 from services.worker.recovery.restoring import restore as restore_market
 
@@ -142,5 +141,5 @@ async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[L
 
     async with database(settings.database_url, settings, size=2) as pool:
         with progress("restoring", until) as report:
-            verifier = await restore_market(pool, parts[0].market_id, events(), networks(settings.roads), report)
+            verifier = await restore_market(pool, parts[0].market_id, events(), report)
     return verifier, time, zone

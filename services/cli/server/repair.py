@@ -22,7 +22,6 @@ from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.output import print_table, progress
 from services.cli.stored_log import length_of, stored_log
-from services.local.roads import networks
 from services.runtime.clock import MarketClock
 from services.runtime.settings import Settings
 from services.worker.recovery.repair import Repair, carry_out, survey
@@ -90,20 +89,19 @@ class _Choice:
 
 
 async def _repair(settings: Settings, reason: str, operator: str, choice: _Choice) -> tuple[Repair, bool]:
-    roads = networks(settings.roads)
     async with stored_log(settings, CONNECTIONS) as store:
         length = await length_of(store)
         # A dry run needs no lock, so it also works while the server runs.
         async with nullcontext() if choice.dry_run else hold_market(store.pool, store.market_id, "log repair"):
             with progress("replaying", length) as report:
                 now_us = MarketClock().now()
-                plan = await survey(store, roads, reason=reason, operator_id=operator, now_us=now_us, report=report)
+                plan = await survey(store, reason=reason, operator_id=operator, now_us=now_us, report=report)
             if not choice.confirm(plan):
                 return plan, False
             await store.acquire()
             await upgrade_log(store)
             with progress("writing", length) as report:
-                await carry_out(store, plan, roads, report)
+                await carry_out(store, plan, report)
     return plan, True
 
 

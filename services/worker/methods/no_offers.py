@@ -11,8 +11,8 @@ from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
-from dispatcher.market.engine.market import Networks
 from dispatcher.market.jobs import lifecycle
+from geo.travel.roads.model import Roads, RoadTimes
 from gig.v1 import transparency_service_pb2 as pb
 from services.runtime.warm_process import WarmProcess
 from services.worker.recovery.snapshots import restore_latest
@@ -21,11 +21,11 @@ from services.worker.recovery.snapshots import restore_latest
 class NoOffers:
     """Computes one explanation at a time, because each uses a core while it replays the log.
 
-    ``process``: computes the explanations; several markets can share it.
+    ``process``: computes the explanations; several markets can share it. ``table``: that of the market's roads.
     """
 
-    def __init__(self, dsn: str, networks: Networks, process: WarmProcess | None = None) -> None:
-        self._dsn, self._networks = dsn, networks
+    def __init__(self, dsn: str, table: RoadTimes | None, process: WarmProcess | None = None) -> None:
+        self._dsn, self._table = dsn, table
         self._process = process or WarmProcess()
 
     def close(self) -> None:
@@ -34,7 +34,7 @@ class NoOffers:
     async def explain(self, market_id: str, job_id: str, courier_id: str) -> pb.ExplainNoOfferResponse:
         """Return how the courier compared in each round of the job. Raises NotFound."""
         try:
-            body = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._networks)
+            body = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._table)
         except BrokenExecutor as error:
             raise MarketUnavailable("RERUN_FAILED", "the rounds could not be computed: try again") from error
         if body is None:
@@ -43,22 +43,22 @@ class NoOffers:
         return explained
 
 
-def explain_no_offer(dsn: str, market_id: str, job_id: str, courier_id: str, networks: Networks) -> bytes | None:
+def explain_no_offer(dsn: str, market_id: str, job_id: str, courier_id: str, table: RoadTimes | None) -> bytes | None:
     """Return the serialised response, or None if the job does not exist. Runs in a separate process."""
-    return asyncio.run(_explain(dsn, market_id, job_id, courier_id, networks))
+    return asyncio.run(_explain(dsn, market_id, job_id, courier_id, table))
 
 
-async def _explain(dsn: str, market_id: str, job_id: str, courier_id: str, networks: Networks) -> bytes | None:
+async def _explain(dsn: str, market_id: str, job_id: str, courier_id: str, table: RoadTimes | None) -> bytes | None:
     pool = await open_pool(dsn, size=2)
     try:
-        explained = await _explain_from_log(LogStore(pool, market_id), job_id, courier_id, networks)
+        explained = await _explain_from_log(LogStore(pool, market_id), job_id, courier_id, table)
         return None if explained is None else explained.SerializeToString()
     finally:
         await pool.close()
 
 
 async def _explain_from_log(
-    store: LogStore, job_id: str, courier_id: str, networks: Networks
+    store: LogStore, job_id: str, courier_id: str, table: RoadTimes | None
 ) -> pb.ExplainNoOfferResponse | None:
     """Return how the courier compared in each round of the job, or None if the job does not exist.
 
@@ -80,7 +80,8 @@ async def _explain_from_log(
             break
         if event.HasField("round_settled"):
             rounds[event.round_settled.state_sequence] = event.sequence
-    market, _ = await restore_latest(store, networks, before=first)
+    market, _ = await restore_latest(store, before=first)
+    market.use_roads(Roads(table))
     async for event in store.read(market.sequence):
         market.apply([event])
         settled = rounds.get(event.sequence)

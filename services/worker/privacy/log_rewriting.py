@@ -23,7 +23,6 @@ from dispatcher.log.privacy.erasure import RedactedEvents, search
 from dispatcher.log.sql import DATABASE_ERRORS, Connection, begin_rewriting, query
 from dispatcher.log.store import COMMAND_LIMIT_S, LogReader, packed
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.market import Networks
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.measures import Measures
 from services.runtime.logs import redact_error
@@ -58,15 +57,13 @@ def search_log(dsn: str, market_id: str, erased: Erased, after: int, until: int)
     return _connected(dsn, lambda connection: search(connection, market_id, erased, after, until))
 
 
-def rename_snapshot(
-    dsn: str, market_id: str, erased: Erased, touched: Touched, networks: Networks, sequence: int
-) -> Renamed | None:
+def rename_snapshot(dsn: str, market_id: str, erased: Erased, touched: Touched, sequence: int) -> Renamed | None:
     """Return the snapshot at ``sequence``, pseudonymised, or None if it is damaged or needs another road network."""
 
     async def work(connection: Connection) -> Renamed | None:
         try:
             saved = await LogReader(connection, market_id).latest_snapshot(sequence + 1)
-            return None if saved is None else _renamed(Market.restore(saved[0], networks), saved[1], erased, touched)
+            return None if saved is None else _renamed(Market.restore(saved[0]), saved[1], erased, touched)
         except DATABASE_ERRORS:
             raise
         except Exception as error:  # damaged bytes can raise any exception
@@ -124,7 +121,6 @@ class ErasureParts:
     snapshots: SnapshotSchedule
     loader: Loader
     continue_with: Callable[[MarketCopy], None]
-    networks: Networks
 
 
 async def rewrite_log(parts: ErasureParts, dsn: str, erased: Erased) -> int:
@@ -210,10 +206,10 @@ class LogRewriting:
 
     async def _rename_snapshots(self) -> None:
         """Rename the person in all snapshots. Delete unusable ones, which may contain the name."""
-        market_id, networks, latest = self._served.market_id, self._parts.networks, 0
+        market_id, latest = self._served.market_id, 0
         for row in await self._connection.fetch(query("snapshot_sequences"), market_id):
             sequence, began_s = row["sequence"], monotonic()
-            renamed = await self._run_in_process(rename_snapshot, self._erased, self._touched, networks, sequence)
+            renamed = await self._run_in_process(rename_snapshot, self._erased, self._touched, sequence)
             if renamed is None:
                 await self._connection.execute(query("drop_snapshot"), market_id, sequence)
                 continue

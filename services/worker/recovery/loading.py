@@ -8,12 +8,11 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from time import monotonic
 
-from dispatcher.core.errors import DamagedLog, PolicyError, TablesBehind
+from dispatcher.core.errors import DamagedLog, TablesBehind
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
 from dispatcher.log.upgrade.database import in_present_form, upgrade_log
 from dispatcher.market import Market
-from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.failures import Failures, Loop
@@ -21,7 +20,7 @@ from services.worker.host.memory import Database
 from services.worker.host.projector import Projector
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.repair import replay_error
-from services.worker.recovery.snapshots import SnapshotSchedule, report_changed_roads, restore_latest, save_snapshot
+from services.worker.recovery.snapshots import SnapshotSchedule, restore_latest, save_snapshot
 from services.worker.streams.messages import EVENTS, RecentMessages
 from services.worker.streams.publication import apply_to_measures
 
@@ -46,12 +45,11 @@ class Loaded:
 class Loader:
     """Loads a market from its log.
 
-    ``networks``: road networks that the policy may name. ``on_lost_rows``: called if the tables lose events that they
+    ``on_lost_rows``: called if the tables lose events that they
     had.
     """
 
     database: Database
-    networks: Networks
     snapshots: SnapshotSchedule
     failures: Failures
     on_lost_rows: Callable[[TablesBehind], None]
@@ -61,7 +59,7 @@ class Loader:
 
         ``copy``: a recent copy of the market. It saves most of the loading if the log continues it.
 
-        Raises DamagedLog, MarketHeld if another process serves the market, and PolicyError for an unknown network.
+        Raises DamagedLog, and MarketHeld if another process serves the market.
         """
         while True:
             try:
@@ -126,7 +124,6 @@ class Loader:
         projector.add(copy.take_waiting())
         if market.sequence < store.last_sequence:
             raise DamagedLog(store.market_id, market.sequence + 1, "missing", "the row is missing")
-        report_changed_roads(market)
         return Loaded(market, measures, projector, copy.recent)
 
     async def _catch_up(self, copy: MarketCopy) -> bool:
@@ -153,15 +150,13 @@ class Loader:
     def _add(self, copy: MarketCopy, event: events_pb.Event) -> None:
         try:
             copy.add(event)
-        except PolicyError:
-            raise
         except Exception as error:  # a damaged event can raise any exception
             raise replay_error(self.database.store.market_id, event, error) from None
 
     async def _restore(self, reader: LogReader, in_tables: int, last_sequence: int) -> MarketCopy:
         """Return the market of the latest snapshot at or before ``in_tables``, the last event in the tables."""
         # An event's rows need the state right after that event, so begin at a snapshot before the first missing rows.
-        market, saved_measures = await restore_latest(reader, self.networks, before=in_tables + 1)
+        market, saved_measures = await restore_latest(reader, before=in_tables + 1)
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
         copy = MarketCopy(market, measures, self.failures, in_tables, max(last_sequence - EVENTS, 0))
         if market.sequence > copy.recent_after:

@@ -11,18 +11,17 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from dispatcher.core.errors import DamagedLog, NewerLog, PolicyError, StaleWriter
+from dispatcher.core.errors import DamagedLog, NewerLog, StaleWriter
 from dispatcher.core.times import micros
 from dispatcher.log.files import NEWER_VERSION
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import DATABASE_ERRORS, begin_rewriting, query
 from dispatcher.log.store import LogStore
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.host.applied_event import applied
-from services.worker.recovery.snapshots import report_changed_roads, save_snapshot
+from services.worker.recovery.snapshots import save_snapshot
 from services.worker.recovery.trial import FailedEvent, RepairFailed, TrialReplay, place_of
 
 log = logging.getLogger(__name__)
@@ -50,7 +49,7 @@ class Repair:
 
 
 async def survey(
-    store: LogStore, networks: Networks, *, reason: str, operator_id: str, now_us: int, report: Callable[[int], None]
+    store: LogStore, *, reason: str, operator_id: str, now_us: int, report: Callable[[int], None]
 ) -> Repair:
     """Replay the whole log and return the repair that it needs. Writes nothing.
 
@@ -58,7 +57,7 @@ async def survey(
 
     ``report``: called with each sequence. The replay ignores snapshots, because a restore from a backup has none.
     """
-    trial, count = TrialReplay(networks), 0
+    trial, count = TrialReplay(), 0
     async for sequence, body in store.read_rows():
         trial.add(sequence, body)
         count = sequence
@@ -71,18 +70,18 @@ async def survey(
         raise RepairFailed(f"no event of market {store.market_id!r} sets a policy that can be used")
     quarantined = trial.quarantine(reason, operator_id, now_us)
     skipped = [trial.skipped[sequence] for sequence in sorted(trial.skipped)]
-    return Repair(count, trial.failed_events, skipped, quarantined, await _broken_snapshots(store, networks))
+    return Repair(count, trial.failed_events, skipped, quarantined, await _broken_snapshots(store))
 
 
-async def _broken_snapshots(store: LogStore, networks: Networks) -> list[int]:
+async def _broken_snapshots(store: LogStore) -> list[int]:
     """Return the sequences of the snapshots that cannot be restored and are newer than the latest usable one."""
     broken = []
     for row in await store.pool.fetch(query("snapshot_sequences"), store.market_id):
         try:
             saved = await store.latest_snapshot(before=row["sequence"] + 1)
             assert saved is not None, "listed above"
-            Market.restore(saved[0], networks)
-        except (PolicyError, *DATABASE_ERRORS):
+            Market.restore(saved[0])
+        except DATABASE_ERRORS:
             raise
         except Exception as error:  # damaged bytes can raise any exception
             log.warning("the snapshot at event %d cannot be used (%s)", row["sequence"], place_of(error))
@@ -92,7 +91,7 @@ async def _broken_snapshots(store: LogStore, networks: Networks) -> list[int]:
     return broken
 
 
-async def carry_out(store: LogStore, repair: Repair, networks: Networks, report: Callable[[int], None]) -> None:
+async def carry_out(store: LogStore, repair: Repair, report: Callable[[int], None]) -> None:
     """Write the repair in one transaction. Then rebuild the tables from the log if they show a skipped event.
 
     ``store`` must have acquired the market. Raises StaleWriter if another process has acquired it since.
@@ -102,7 +101,7 @@ async def carry_out(store: LogStore, repair: Repair, networks: Networks, report:
     rebuild = bool(first) and first <= await projections.load()
     await _commit(store, repair, first, reset_tables=rebuild)
     if rebuild:
-        await _rebuild_tables(store, projections, networks, report)
+        await _rebuild_tables(store, projections, report)
 
 
 async def _commit(store: LogStore, repair: Repair, first: int, *, reset_tables: bool) -> None:
@@ -124,12 +123,10 @@ async def _commit(store: LogStore, repair: Repair, first: int, *, reset_tables: 
             await connection.execute(query("reset_tables"), market_id)
 
 
-async def _rebuild_tables(
-    store: LogStore, projections: Projections, networks: Networks, report: Callable[[int], None]
-) -> None:
+async def _rebuild_tables(store: LogStore, projections: Projections, report: Callable[[int], None]) -> None:
     """Replay the repaired log into tables and a snapshot. If this is interrupted, the next start completes it."""
     await projections.load()
-    market, measures, rows = Market.new(networks), Measures(), Rows()
+    market, measures, rows = Market.new(), Measures(), Rows()
     async for event in store.read():
         market.apply([event])
         measures.apply(event)
@@ -142,7 +139,6 @@ async def _rebuild_tables(
     if rows.sequence:
         await projections.write(rows)
     await save_snapshot(store, market, measures)
-    report_changed_roads(market)
 
 
 def replay_error(market_id: str, event: events_pb.Event, error: BaseException) -> DamagedLog:

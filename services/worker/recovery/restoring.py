@@ -7,19 +7,18 @@ from itertools import islice
 
 import asyncpg
 
-from dispatcher.core.errors import DamagedLog, PolicyError, WrongState
+from dispatcher.core.errors import DamagedLog
 from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
-from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.host.applied_event import applied
 from services.worker.recovery.repair import replay_error
-from services.worker.recovery.snapshots import SnapshotSchedule, report_changed_roads, save_snapshot
+from services.worker.recovery.snapshots import SnapshotSchedule, save_snapshot
 from services.worker.recovery.trial import check_writable
 
 BATCH = 5_000
@@ -29,7 +28,6 @@ async def restore(
     pool: asyncpg.Pool,
     market_id: str,
     events: Iterable[events_pb.Event],
-    networks: Networks,
     report: Callable[[int], None] = lambda _sequence: None,
 ) -> LogVerifier:
     """Write the events into an empty market, and return the result of checking them.
@@ -43,19 +41,15 @@ async def restore(
     In that case, this raises DamagedLog, and `gig log repair` makes the market usable.
     """
     async with hold_market(pool, market_id, "restore"):
-        return await _restore(LogStore(pool, market_id), events, networks, report)
+        return await _restore(LogStore(pool, market_id), events, report)
 
 
-async def _restore(
-    store: LogStore, events: Iterable[events_pb.Event], networks: Networks, report: Callable[[int], None]
-) -> LogVerifier:
+async def _restore(store: LogStore, events: Iterable[events_pb.Event], report: Callable[[int], None]) -> LogVerifier:
     pool, market_id = store.pool, store.market_id
-    if await store.length():
-        raise WrongState("MARKET_EXISTS", f"market {market_id!r} already has events: restore into an empty database")
     await store.begin_restore()
     projections = Projections(pool, market_id)
     await projections.load()
-    replay, remaining = _Replay(market_id, networks), iter(events)
+    replay, remaining = _Replay(market_id), iter(events)
     schedule = SnapshotSchedule()
     while batch := list(islice(remaining, BATCH)):
         await store.append(batch)
@@ -69,7 +63,6 @@ async def _restore(
         report(batch[-1].sequence)
     if replay.failure is None:
         await save_snapshot(store, replay.market, replay.measures)
-        report_changed_roads(replay.market)
     else:
         await pool.execute(query("drop_snapshots_from"), market_id, 0)
     await store.end_restore()
@@ -81,9 +74,9 @@ async def _restore(
 class _Replay:
     """The state, the measures and the check of a log. ``failure``: names the first event that cannot be applied."""
 
-    def __init__(self, market_id: str, networks: Networks) -> None:
+    def __init__(self, market_id: str) -> None:
         self._market_id = market_id
-        self.market, self.measures, self.verifier = Market.new(networks), Measures(), LogVerifier()
+        self.market, self.measures, self.verifier = Market.new(), Measures(), LogVerifier()
         self.failure: DamagedLog | None = None
 
     def add(self, events: Iterable[events_pb.Event]) -> Rows:
@@ -98,8 +91,6 @@ class _Replay:
                 own.add(event, changed.kind, changed.jobs, changed.phases)
                 check_writable(own)
                 self.verifier.check(event)
-            except PolicyError:
-                raise  # a road network is missing here; the event is sound
             except Exception as error:  # a damaged event can raise any exception
                 self.failure = replay_error(self._market_id, event, error)
                 break

@@ -10,11 +10,9 @@ import logging
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
 
-from dispatcher.core.errors import PolicyError
 from dispatcher.log.sql import DATABASE_ERRORS, query
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool
-from dispatcher.market import Market, queries
-from dispatcher.market.engine.market import Networks
+from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.runtime.logs import redact_error, redacted_traceback
@@ -61,11 +59,11 @@ async def save_snapshot(store: LogStore, market: Market, measures: Measures | No
     await store.save_snapshot(body, INCOMPLETE if measures is None else measures.to_json(), market.sequence)
 
 
-async def restore_latest(store: LogReader, networks: Networks, before: int = FROM_THE_END) -> tuple[Market, str | None]:
+async def restore_latest(store: LogReader, before: int = FROM_THE_END) -> tuple[Market, str | None]:
     """Return the market of the latest usable snapshot with a sequence below ``before``, and its measures as text.
 
     If there is no such snapshot, return an empty market and None. A damaged snapshot only costs time, because an
-    earlier snapshot, or the log alone, leads to the same state. Raises PolicyError for an unknown road network.
+    earlier snapshot, or the log alone, leads to the same state.
     """
     for row in await store.database.fetch(query("snapshot_sequences"), store.market_id):
         sequence = row["sequence"]
@@ -76,25 +74,13 @@ async def restore_latest(store: LogReader, networks: Networks, before: int = FRO
             if saved is None:
                 break
             # In a thread, because the process may be serving calls.
-            return await asyncio.to_thread(Market.restore, saved[0], networks), saved[1]
-        except (PolicyError, *DATABASE_ERRORS):
+            return await asyncio.to_thread(Market.restore, saved[0]), saved[1]
+        except DATABASE_ERRORS:
             raise
         except Exception as error:  # damaged bytes can raise any exception
             name = type(error).__name__
             log.warning("The snapshot at event %d is damaged (%s): reading more of the log instead", sequence, name)
-    return Market.new(networks), None
-
-
-def report_changed_roads(market: Market) -> None:
-    """Log a warning if the files of a road network differ from those that earlier events used."""
-    if network := queries.changed_network(market):
-        log.warning(
-            "the files of road network %r have changed, and market %r uses the new ones. Expected times and "
-            "explanations that are computed again for earlier events can differ from the original ones: to get the "
-            "same results, use the earlier files",
-            network,
-            market.market_id,
-        )
+    return Market.new(), None
 
 
 # --- Periodic snapshots
@@ -111,11 +97,10 @@ class Snapshots(PeriodicTask):
         served: ServedMarket,
         memory: Callable[[], Memory],
         schedule: SnapshotSchedule,
-        networks: Networks,
         dsn: str,
     ) -> None:
         self._served, self._dsn = served, dsn
-        self._memory, self._schedule, self._networks = memory, schedule, networks
+        self._memory, self._schedule = memory, schedule
 
     def is_due(self) -> bool:
         return self._served.accepting and self._schedule.is_due(self._memory().projector.sequence)
@@ -132,8 +117,7 @@ class Snapshots(PeriodicTask):
         served = self._served
         async with self._schedule.lock:
             try:
-                epoch, networks = served.database.store.epoch, self._networks
-                await in_child(save_in_process, self._dsn, served.market_id, epoch, sequence, networks)
+                await in_child(save_in_process, self._dsn, served.market_id, served.database.store.epoch, sequence)
             except (BrokenExecutor, *DATABASE_ERRORS) as error:
                 log.warning("cannot save a snapshot at event %d: %s", sequence, redact_error(error))
             except Exception as error:  # a snapshot only saves time, so the next one can wait until it is due
@@ -141,17 +125,17 @@ class Snapshots(PeriodicTask):
             self._schedule.saved(sequence)
 
 
-def save_in_process(dsn: str, market_id: str, epoch: int, sequence: int, networks: Networks) -> None:
+def save_in_process(dsn: str, market_id: str, epoch: int, sequence: int) -> None:
     """Replay the log up to ``sequence``, and save the market and its measures. Runs in a separate process."""
-    asyncio.run(_save(dsn, market_id, epoch, sequence, networks))
+    asyncio.run(_save(dsn, market_id, epoch, sequence))
 
 
-async def _save(dsn: str, market_id: str, epoch: int, sequence: int, networks: Networks) -> None:
+async def _save(dsn: str, market_id: str, epoch: int, sequence: int) -> None:
     pool = await open_pool(dsn, size=1)
     try:
         store = LogStore(pool, market_id)
         store.epoch = epoch
-        market, saved_measures = await restore_latest(store, networks)
+        market, saved_measures = await restore_latest(store)
         measures = Measures() if saved_measures is None else _read_measures(saved_measures)
         async for event in store.read(market.sequence):
             if event.sequence > sequence:

@@ -8,13 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from dispatcher.core.errors import PolicyError
 from dispatcher.core.messages import copied
 from dispatcher.core.times import timestamp
 from dispatcher.log.files import read_event, skipped_event
 from dispatcher.log.projections import Rows
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.market import Networks
 from dispatcher.market.engine.quarantine import Subject, subject_of
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
@@ -46,9 +44,8 @@ class TentativeReplay:
     ``since``: the events that were applied since the copy. ``_skipped``: sequences of the skipped events.
     """
 
-    def __init__(self, networks: Networks) -> None:
-        self._networks = networks
-        self.market, self.measures = Market.new(networks), Measures()
+    def __init__(self) -> None:
+        self.market, self.measures = Market.new(), Measures()
         self.since: list[events_pb.Event] = []
         self._copy = _Copy()
         self._skipped: set[int] = set()
@@ -71,8 +68,6 @@ class TentativeReplay:
             changed, rows = applied(self.market, event), Rows()
             rows.add(event, changed.kind, changed.jobs, changed.phases)
             check_writable(rows)
-        except PolicyError:
-            raise  # a road network is missing here; the event is sound
         except Exception as error:
             return place_of(error)
         return ""
@@ -92,7 +87,7 @@ class TentativeReplay:
             return ""  # nothing can be restored before a policy is in force, and there is little to apply again
         try:
             market = self.market.snapshot().SerializeToString(deterministic=True)
-            Market.restore(snapshot_pb.MarketSnapshot.FromString(market), self._networks)
+            Market.restore(snapshot_pb.MarketSnapshot.FromString(market))
             measures = self.measures.to_json()
             Measures.from_json(measures)
         except Exception as error:
@@ -110,10 +105,10 @@ class TentativeReplay:
     def return_to_copy(self) -> None:
         """Restore the state and the measures from the copy."""
         if self._copy.market is None:
-            self.market, self.measures = Market.new(self._networks), Measures()
+            self.market, self.measures = Market.new(), Measures()
             return
         saved = snapshot_pb.MarketSnapshot.FromString(self._copy.market)
-        self.market, self.measures = Market.restore(saved, self._networks), Measures.from_json(self._copy.measures)
+        self.market, self.measures = Market.restore(saved), Measures.from_json(self._copy.measures)
 
     def undo(self) -> None:
         """Restore the state and the measures as of before the event that failed."""
@@ -193,8 +188,8 @@ class TrialReplay:
     ``failed_events``: the events that cannot be applied. ``skipped``: their replacements by sequence.
     """
 
-    def __init__(self, networks: Networks) -> None:
-        self._replay = TentativeReplay(networks)
+    def __init__(self) -> None:
+        self._replay = TentativeReplay()
         self.failed_events: list[FailedEvent] = []
         self.skipped: dict[int, events_pb.Event] = {}
 

@@ -14,7 +14,6 @@ from dispatcher.core.times import SECOND
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool, read_news
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures, Reading
 from services.calls.worker import Record
 from services.runtime.warm_process import WarmProcess
@@ -41,8 +40,8 @@ KEPT = 2
 class PastPictures:
     """``process``: computes the moments, one at a time; several markets can share it."""
 
-    def __init__(self, dsn: str, networks: Networks, process: WarmProcess) -> None:
-        self._dsn, self._networks, self._process = dsn, networks, process
+    def __init__(self, dsn: str, process: WarmProcess) -> None:
+        self._dsn, self._process = dsn, process
 
     async def at(self, market_id: str, time_s: float) -> Record:
         """Return the state at a market time, or ``{"progress": share}`` if you must call again to continue.
@@ -50,7 +49,7 @@ class PastPictures:
         Raises NotFound before the first event, and MarketUnavailable.
         """
         try:
-            found = await self._process.run(past_picture, self._dsn, market_id, time_s, self._networks)
+            found = await self._process.run(past_picture, self._dsn, market_id, time_s)
         except (BrokenExecutor, TimeoutError) as error:
             text = "this moment could not be computed: try again, or choose a later one"
             raise MarketUnavailable("PAST_FAILED", text) from error
@@ -73,12 +72,12 @@ class Past:
 _kept: deque[Past] = deque(maxlen=KEPT)
 
 
-def past_picture(dsn: str, market_id: str, time_s: float, networks: Networks) -> Record | None:
+def past_picture(dsn: str, market_id: str, time_s: float) -> Record | None:
     """Return the state or the progress, or None before the first event. Runs in a separate process."""
-    return asyncio.run(_past_picture(dsn, market_id, time_s, networks))
+    return asyncio.run(_past_picture(dsn, market_id, time_s))
 
 
-async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Networks) -> Record | None:
+async def _past_picture(dsn: str, market_id: str, time_s: float) -> Record | None:
     pool = await open_pool(dsn, size=2)
     try:
         store = LogStore(pool, market_id)
@@ -86,7 +85,7 @@ async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Netwo
             began, last = await _last_event_at(reader, time_s)
             if last is None:
                 return None
-            past = await _nearest(reader, last, int(time_s * SECOND), networks)
+            past = await _nearest(reader, last, int(time_s * SECOND))
             progress = await _continue(reader, past, last)
             _kept.append(past)
             if progress < 1:
@@ -115,7 +114,7 @@ async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Netwo
     return shown
 
 
-async def _nearest(reader: LogReader, last: int, time_us: int, networks: Networks) -> Past:
+async def _nearest(reader: LogReader, last: int, time_us: int) -> Past:
     """Return the latest state up to the event ``last`` and ``time_us``, from this process's cache or a snapshot."""
     market_id = reader.market_id
     rewritten = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id].rewritten
@@ -130,11 +129,11 @@ async def _nearest(reader: LogReader, last: int, time_us: int, networks: Network
     snapshots = await reader.database.fetch(query("snapshot_sequences"), market_id)
     saved = max((row["sequence"] for row in snapshots if row["sequence"] <= last), default=0)
     if past is None or past.market.sequence < saved:
-        market, stored = await restore_latest(reader, networks, before=last + 1)
+        market, stored = await restore_latest(reader, before=last + 1)
         try:
             measures = Measures.from_json(stored or "")
         except ValueError:  # saved by another version, or incomplete
-            market, measures = Market.new(networks), Measures()
+            market, measures = Market.new(), Measures()
         # A damaged snapshot must not undo the progress of an earlier call.
         if past is None or past.market.sequence < market.sequence:
             return Past(market_id, market, measures, rewritten)

@@ -190,7 +190,7 @@ def test_a_snapshot_does_not_show_where_couriers_were_who_have_left(log) -> None
 @pytest.fixture
 async def stored(pool: asyncpg.Pool, log) -> LogStore:
     market_id = f"old-{next(_numbers)}"
-    await restore(pool, market_id, copies(log), {})
+    await restore(pool, market_id, copies(log))
     return LogStore(pool, market_id)
 
 

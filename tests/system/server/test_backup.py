@@ -181,8 +181,8 @@ async def test_a_restore_that_failed_before_its_first_event_can_be_repeated(pool
         yield log[0]
 
     with pytest.raises(BackupError):
-        await restore(pool, "repeated", damaged(), {})
-    verifier = await restore(pool, "repeated", iter(log), {})
+        await restore(pool, "repeated", damaged())
+    verifier = await restore(pool, "repeated", iter(log))
     assert (verifier.events, verifier.violation_count) == (len(log), 0)
 
 
@@ -219,7 +219,7 @@ async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_dat
     events = list(events_of(parts_of(folder)))
     assert not any(person.encode() in event.SerializeToString() for event in events)
     assert queries.job(Market.replay(events), "one").client_id == pseudonym
-    assert (await restore(pool, "erased-restored", iter(events), {})).violation_count == 0
+    assert (await restore(pool, "erased-restored", iter(events))).violation_count == 0
 
 
 async def test_a_backup_during_an_erasure_replaces_the_earlier_files(scratch, postgres, pool, monkeypatch) -> None:

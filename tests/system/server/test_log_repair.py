@@ -140,12 +140,12 @@ async def test_a_repair_skips_the_poisoned_events_and_keeps_the_rest(pool, postg
     await host.memory.projector.wait_until_written(host.market.sequence)
     await host.stop()
     sound = f"{market}-sound"
-    await restore(pool, sound, DAY.log, {})
+    await restore(pool, sound, DAY.log)
     assert await rows(pool, market) == await rows(pool, sound)
 
 
 async def test_a_repair_rebuilds_tables_and_snapshots_that_include_a_skipped_event(pool, postgres, market) -> None:
-    await restore(pool, market, DAY.log, {})
+    await restore(pool, market, DAY.log)
     # As another version might find it: this event can no longer be read.
     place = next(e.sequence for e in DAY.log if e.HasField("job_placed") and e.job_placed.job.job_id == "done-1")
     await pool.execute("UPDATE event SET body = '\\xff' WHERE market_id = $1 AND sequence = $2", market, place)
@@ -167,7 +167,7 @@ async def test_a_repair_rebuilds_tables_and_snapshots_that_include_a_skipped_eve
 
 
 async def test_a_repair_keeps_snapshots_and_tables_from_before_the_skipped_event(pool, postgres, market) -> None:
-    await restore(pool, market, DAY.log, {})
+    await restore(pool, market, DAY.log)
     store = LogStore(pool, market)
     await store.acquire()
     kept = await store.latest_snapshot()

@@ -17,6 +17,7 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
+from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -66,7 +67,7 @@ class CargoSimulation(Simulation):
 
     def __init__(self, instance: CargoInstance, policy: policy_pb.Policy, vehicles: int | None = None) -> None:
         self.events: list[events_pb.Event] = []
-        super().__init__(Market.new({instance.network: instance.roads}), policy, DAY_START_US, self.events.extend)
+        super().__init__(Market.new(Roads(instance.roads)), policy, DAY_START_US, self.events.extend)
         self._instance, self._roads = instance, instance.roads
         self._vehicles = instance.vehicles[:vehicles]
         self._index = {vehicle.name: index for index, vehicle in enumerate(self._vehicles)}

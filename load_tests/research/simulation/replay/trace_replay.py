@@ -14,6 +14,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import longest_shift_us
 from dispatcher.market.jobs.schedule import schedule
 from dispatcher.market.travel.speeds import model_mps, pace
+from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -27,7 +28,7 @@ from load_tests.research.simulation.replay.idle_time import IdleTime, SimulatedC
 from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.recorded_reviews import RecordedReviews
 from load_tests.research.simulation.replay.scenario import Scenario, seats_of, usual_capacity
-from load_tests.research.simulation.replay.travel import networks_of
+from load_tests.research.simulation.replay.travel import OnRoads
 from services.runtime.process import rare_collections
 from services.runtime.progress import ProgressCallback, ignore_progress
 
@@ -414,7 +415,10 @@ def replay_day(
 
     ``keeps_jobs``: keep a row for each job. ``log``: a file that receives every event.
     """
-    market = Market.new(networks_of(scenario.day.travel))
+    travel = scenario.day.travel
+    # With a travel model of its own, the policy does not know the roads on which its couriers drive.
+    table = travel.roads if isinstance(travel, OnRoads) and scenario.policy.travel.HasField("roads") else None
+    market = Market.new(Roads(table))
     record = Record(market, keeps_jobs, log)
     replay = TraceReplay(market, scenario, record.add)
     with rare_collections():

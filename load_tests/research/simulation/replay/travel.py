@@ -165,11 +165,6 @@ def on_roads(trace: Trace, roads: Roads) -> OnRoads:
     return OnRoads(roads, fitted_hours(roads, trips), travel_of(trace))
 
 
-def networks_of(travel: TravelTime) -> dict[str, TravelTime]:
-    """Return the road networks that the market of a replay needs, by name."""
-    return {travel.roads.name: travel.roads} if isinstance(travel, OnRoads) else {}
-
-
 def coverage_warnings(trace: Trace, roads: Roads) -> Iterator[str]:
     """Yield a warning if requests lie outside the network. Raises TraceError if most do, or if the trace is planar."""
     name = trace.metadata.name

@@ -75,7 +75,7 @@ def test_a_job_that_a_round_had_no_time_for_comes_first_in_the_next_round(monkey
         offer_pb2.ELIGIBILITY_FILTER_DESTINATION,
         offer_pb2.ELIGIBILITY_FILTER_TRUNCATED,
     }
-    kept = Market.restore(bench.market.snapshot(), {})
+    kept = Market.restore(bench.market.snapshot())
     for market in (bench.market, kept, Market.replay(bench.log)):
         assert list(market.snapshot().truncated_job_ids) == ["job"]
     bench.place("another")

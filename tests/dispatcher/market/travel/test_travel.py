@@ -17,7 +17,6 @@ from dispatcher.market.travel.logged_trips import trips_of_log
 from dispatcher.market.travel.travel_models import travel_model
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.market import ProgressReports
-from geo.travel.models import StraightLine
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -117,7 +116,7 @@ def test_quotes_stay_within_bounds_of_the_straight_line_for_all_reports(trips) -
         bench.serve(f"job-{number}", trip_s=seconds, dropoff=end)
     learned = queries.policy(bench.market).travel.learned
     for name, end in (("near", THERE), ("far", FAR)):
-        straight_s = queries.travel(bench.market).straight.leg(*HERE, *end, bench.now / 1e6)[1]
+        straight_s = queries.travel(bench.market).base.leg(*HERE, *end, bench.now / 1e6)[1]
         quoted_s = bench.place(name, dropoff=end).trip_duration.seconds
         assert learned.least_ratio * straight_s - 1 <= quoted_s <= learned.most_ratio * straight_s + 1
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
@@ -133,7 +132,7 @@ def test_a_new_straight_line_model_starts_without_trips() -> None:
     changed = learning()
     changed.travel.learned.straight_line.speeds_mps[0] = 11.0
     bench.do(commands.SetPolicy(policy=changed, operator_id="op"))
-    assert trip_s(bench) == queries.travel(bench.market).straight.leg(*HERE, *THERE, 0.0)[1]
+    assert trip_s(bench) == queries.travel(bench.market).base.leg(*HERE, *THERE, 0.0)[1]
 
 
 def test_learned_trips_survive_a_restart_and_new_weights_but_not_new_cells() -> None:
@@ -183,11 +182,10 @@ def test_a_road_network_that_is_not_loaded_is_refused_by_name() -> None:
 
 def test_speed_factors_change_the_times_of_a_road_network() -> None:
     chosen = policy.load("plain")
-    chosen.travel.roads.network = "city"
     chosen.travel.roads.speed_factors.append(0.5)
-    travel = travel_model(policy.checked(chosen), {"city": StraightLine(1.0, (10.0,))}, UTC)
+    travel = travel_model(policy.checked(chosen), UTC)
     metres, seconds = travel.leg(40.0, -74.0, 40.01, -74.0, 0.0)
-    assert metres / seconds == pytest.approx(5.0)
+    assert metres / seconds == pytest.approx(5.5 / 2)
     chosen.travel.roads.speed_factors.append(0.5)
     with pytest.raises(PolicyError, match=r"travel\.roads\.speed_factors.* 1 factor, or 24"):
         policy.checked(chosen)

@@ -71,7 +71,7 @@ async def database(postgres: EmbeddedPostgres, busy_log: list[events_pb.Event]) 
     await connection.close()
     url = postgres.dsn.replace("/postgres?", "/tables?")
     pool = await open_pool(url)
-    await restore(pool, MARKET, busy_log, {})
+    await restore(pool, MARKET, busy_log)
     await pool.close()
     return url
 

@@ -215,7 +215,7 @@ def test_only_copies_that_hold_the_rewritten_events_go_on() -> None:
 
 async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(pool) -> None:
     market_id, log = "followed-retention", busy_events()
-    await restore(pool, market_id, log, {})
+    await restore(pool, market_id, log)
     follower, other = (market_host(pool, market_id) for _ in range(2))
     await follower.follow()
     assert follower._standby is not None

@@ -56,7 +56,7 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
     last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)" if which == "latest" else ""
     done = await pool.execute(f"UPDATE snapshot SET {change} WHERE market_id = $1 {last}", name)
     assert done == ("UPDATE 1" if which == "latest" else "UPDATE 2")
-    market, _ = await restore_latest(host.database.store, {})
+    market, _ = await restore_latest(host.database.store)
     events = [event async for event in host.database.store.read(market.sequence)]
     market.apply(events)
     assert market.snapshot().SerializeToString(deterministic=True) == before
@@ -88,7 +88,7 @@ async def test_after_an_upgrade_that_changes_a_measure_only_the_first_start_read
     host = market_host(pool, "with-other-measures")
     await host.start()
     await host.abandon()
-    market, measures = await restore_latest(host.database.store, {})
+    market, measures = await restore_latest(host.database.store)
     assert Measures.from_json(measures).sequence == market.sequence > 0
     counted = Measures()
     async for event in host.database.store.read(0):
@@ -119,7 +119,7 @@ async def test_an_erasure_keeps_the_latest_usable_snapshot(pool, postgres, chang
     assert await pool.execute(f"UPDATE snapshot SET {change} WHERE market_id = $1 {last}", name) == "UPDATE 1"
     await erase(host, postgres.dsn)
     await host.abandon()
-    market, _ = await restore_latest(host.database.store, {})
+    market, _ = await restore_latest(host.database.store)
     assert market.sequence > 0
     assert host.snapshots.sequence == market.sequence
     rows = await pool.fetch("SELECT body, measures FROM snapshot WHERE market_id = $1", name)

@@ -38,7 +38,7 @@ REASON, OPERATOR = "broken", "olu"
 
 def tried(log: list[events_pb.Event]) -> tuple[TrialReplay, list[events_pb.Event]]:
     """Return the trial of a log, and the repaired log."""
-    trial = TrialReplay({})
+    trial = TrialReplay()
     for event in log:
         trial.add(event.sequence, event.SerializeToString())
     trial.finish()
@@ -197,7 +197,7 @@ def test_events_that_depend_on_a_skipped_one_are_skipped_too() -> None:
     place = next(e.sequence for e in log if e.HasField("job_placed") and e.job_placed.job.job_id == "done-1")
     rows = {event.sequence: event.SerializeToString() for event in log}
     rows[place] = b"\xff\xff\xff"
-    trial = TrialReplay({})
+    trial = TrialReplay()
     for sequence, row in rows.items():
         trial.add(sequence, row)
     trial.finish()
@@ -249,7 +249,7 @@ def test_the_restless_day_has_every_end_of_an_offer() -> None:
 @settings(max_examples=60, deadline=None)
 def test_a_repaired_market_continues_after_the_loss_of_any_rows(lost, at) -> None:
     """Up to the event ``at``, so that the market stops in any state."""
-    trial = TrialReplay({})
+    trial = TrialReplay()
     for event in RESTLESS[:at]:
         trial.add(event.sequence, None if event.sequence in lost else event.SerializeToString())
     trial.finish()
@@ -288,7 +288,7 @@ def slow_pickup() -> list[events_pb.Event]:
 @pytest.mark.parametrize("log", [DAY.log, RESTLESS, slow_pickup()], ids=["day", "restless", "slow"])
 def test_the_checks_of_a_repaired_log_find_nothing_whichever_event_was_lost(log) -> None:
     for lost in range(3, len(log) + 1):
-        trial = TrialReplay({})
+        trial = TrialReplay()
         for event in log:
             trial.add(event.sequence, b"\xff" if event.sequence == lost else event.SerializeToString())
         trial.finish()
@@ -314,7 +314,7 @@ def test_exported_files_from_before_and_after_a_repair_give_the_repaired_log(tmp
 
 
 def test_a_missing_row_is_filled_and_a_row_of_another_event_is_replaced() -> None:
-    trial = TrialReplay({})
+    trial = TrialReplay()
     for event in DAY.log:
         body = None if event.sequence == 5 else DAY.log[0].SerializeToString() if event.sequence == 6 else None
         trial.add(event.sequence, event.SerializeToString() if event.sequence not in (5, 6) else body)
@@ -353,7 +353,7 @@ def test_a_damaged_policy_leaves_the_newest_sound_policy_in_force(damaged: int) 
                 sequence=version + 1, time=timestamp(DAY.now), policy_set=events_pb.PolicySet(policy=chosen)
             )
         )
-    trial = TrialReplay({})
+    trial = TrialReplay()
     for event in log:
         trial.add(event.sequence, b"\xff" if event.sequence == damaged else event.SerializeToString())
     trial.finish()

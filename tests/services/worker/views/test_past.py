@@ -30,7 +30,7 @@ async def moment(postgres, market_id: str, time_us: int) -> dict[str, Any]:
 
 async def test_a_moment_that_takes_long_is_computed_in_several_calls(pool, postgres, monkeypatch) -> None:
     bench = busy()
-    await restoring.restore(pool, "past-long", bench.log, {})
+    await restoring.restore(pool, "past-long", bench.log)
     await pool.execute("DELETE FROM snapshot WHERE market_id = 'past-long'")
     at_once = await moment(postgres, "past-long", bench.now)
     past._kept.clear()
@@ -47,6 +47,6 @@ async def test_a_restored_log_has_snapshots_for_earlier_moments(pool, monkeypatc
     monkeypatch.setattr(restoring, "BATCH", 10)
     monkeypatch.setattr(restoring, "SnapshotSchedule", partial(SnapshotSchedule, every=20))
     log = busy().log
-    await restoring.restore(pool, "past-restored", log, {})
+    await restoring.restore(pool, "past-restored", log)
     rows = await pool.fetch("SELECT sequence FROM snapshot WHERE market_id = 'past-restored' ORDER BY sequence")
     assert [row["sequence"] for row in rows] == sorted({*range(20, len(log), 20), len(log)})
