@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self, TypeVar, overload
+from urllib.parse import urlsplit
 
 import platformdirs
 from pydantic import (
@@ -113,6 +114,28 @@ def _check_time_zone(name: str) -> str:
         raise PydanticCustomError("time_zone", error.description) from error
 
 
+def _check_router(url: str) -> str:
+    """Return a router's URL, or an empty one. The error does not repeat the URL, because it may contain a password."""
+    try:
+        parts = urlsplit(url)
+        is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and " " not in url
+    except ValueError:
+        is_valid = False
+    if url and not is_valid:
+        text = "must be the http:// or https:// URL of an OSRM or Valhalla server, such as http://localhost:5000"
+        raise PydanticCustomError("router", text)
+    return url
+
+
+def _path_or_url(value: Any) -> Path | str | None:
+    """Return a URL as a string, and a path as a Path."""
+    if not isinstance(value, Path | str | None):
+        raise PydanticCustomError("roads", "must be a path or a URL")
+    if isinstance(value, str) and "://" in value:
+        return _check_router(value)
+    return Path(value) if value else None
+
+
 def _texts(value: Any) -> list[str] | None:
     """Return a string, or a list of strings from a repeated option, as a list. Return None for anything else."""
     texts = [value] if isinstance(value, str) else value
@@ -199,9 +222,9 @@ class Settings(BaseSettings):
     )
     markets: Path | None = Field(
         None,
-        description="TOML file with a table for each market to serve, named by its id. A table may set policy, zones "
-        "and roads for its market; the other settings apply to all. With market, only these markets of the file are "
-        "served.",
+        description="TOML file with a table for each market to serve, named by its id. A table may set policy, zones, "
+        "roads and router for its market; the other settings apply to all. With market, only these markets of the "
+        "file are served.",
     )
     policy: str = Field(
         "plain",
@@ -219,8 +242,15 @@ class Settings(BaseSettings):
     clock_speed: float = Field(
         1.0, gt=0, le=3600, description="Speed of the market's clock. 1 is real time; demonstrations run faster."
     )
-    roads: Path | None = Field(
-        None, description="Road network from `gig travel roads`, for policies that use its travel times."
+    roads: Annotated[Path | str | None, BeforeValidator(_path_or_url)] = Field(
+        None,
+        description="Roads for prices and travel times: the path of a network from `gig travel roads`, or the URL of "
+        "an OSRM or Valhalla server. Without it, couriers travel in straight lines.",
+    )
+    router: Annotated[str, AfterValidator(_check_router)] = Field(
+        "",
+        description="URL of an OSRM or Valhalla server to ask for routes if roads is a path. Without it, the server "
+        "runs OSRM itself. In the URL of OSRM, {profile} stands for car, bicycle or foot.",
     )
     map_tiles: Path | None = Field(
         None,
@@ -350,6 +380,16 @@ class Settings(BaseSettings):
     def named_market(self) -> str:
         """Return the market id to send with calls to a server, or an empty string if the setting is not set."""
         return "" if self.origin("market") == "default" else self.only_market
+
+    @property
+    def roads_path(self) -> Path | None:
+        """Return the path of the prepared road network, or None if there is none."""
+        return self.roads if isinstance(self.roads, Path) else None
+
+    @property
+    def router_url(self) -> str:
+        """Return the URL of the router that the operator runs, or an empty string if there is none."""
+        return self.roads if isinstance(self.roads, str) else self.router
 
     @field_serializer("market")
     def _join_markets(self, names: tuple[str, ...]) -> str:

@@ -297,7 +297,8 @@ def market_config(
     zones = read_zones(settings.zones)
     chosen = policy.servable(policy.load(settings.policy), settings.policy)
     chosen.time_zone = settings.time_zone or chosen.time_zone
-    return MarketConfig(settings.only_market, chosen, zones, read_table(settings.roads) if settings.roads else None)
+    table = read_table(settings.roads_path) if settings.roads_path else None
+    return MarketConfig(settings.only_market, chosen, zones, table)
 
 
 # --- Directory entries

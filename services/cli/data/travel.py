@@ -125,7 +125,7 @@ def fit(
     """
     with _reading(log) as (trips, policy):
         straight = fitted_straight_line(trips, _circuity(policy))
-        loaded = networks(settings.roads)
+        loaded = networks(settings.roads_path)
         rows = _evaluated(trips, policy, resolution, prior_trips, 0.25, loaded)
         factors = {name: list(fitted_hours(network, trips).speed_factors) for name, network in loaded.items()}
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
@@ -159,7 +159,7 @@ def evaluate(
     measured time.
     """
     with _reading(log) as (trips, policy):
-        rows = _evaluated(trips, policy, resolution, prior_trips, held_out, networks(settings.roads))
+        rows = _evaluated(trips, policy, resolution, prior_trips, held_out, networks(settings.roads_path))
     if as_json:
         print(json.dumps({"trips": len(trips), "held_out": rows}))
     else:

@@ -82,9 +82,9 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
 
 def _command_to_serve(market: str, settings: Settings) -> str:
     """Return the command that serves a restored market."""
-    # The URL may contain a password.
+    # A URL may contain a password.
     place = ["--database-url", "URL"] if settings.database_url else ["--data-dir", str(settings.data_dir)]
-    roads = ["--roads", str(settings.roads)] if settings.roads else []
+    roads = ["--roads", str(settings.roads_path or "URL")] if settings.roads else []
     return shlex.join(["gig", "serve", *place, "--market", market, *roads])
 
 

@@ -214,7 +214,7 @@ def base_maps(settings: Settings) -> BaseMaps:
     """
     if settings.map_tiles is not None:
         return BaseMaps({EVERY_MARKET: _opened(settings.map_tiles, "map_tiles")})
-    networks = {market_id: own.roads for market_id, own in settings_of_markets(settings).items()}
+    networks = {market_id: own.roads_path for market_id, own in settings_of_markets(settings).items()}
     paths = {market_id: street_tiles_of(roads) for market_id, roads in networks.items() if roads is not None}
     files = {path: _opened(path, "roads") for path in set(paths.values()) if path.is_file()}
     return BaseMaps({market_id: files[path] for market_id, path in paths.items() if path in files})

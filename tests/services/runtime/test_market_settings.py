@@ -50,6 +50,27 @@ def test_a_table_overrides_the_general_settings_for_its_market(tmp_path) -> None
     assert [*settings_of_markets(resolve({"markets": file, "market": "lyon"}))] == ["lyon"]
 
 
+def test_each_market_names_its_roads_by_a_path_or_by_the_url_of_a_router(tmp_path) -> None:
+    tables = (
+        '[a]\nroads = "maps/a"\n[b]\nroads = "http://b:5000"\n[c]\nroads = "c"\nrouter = "https://{profile}.c"\n[d]'
+    )
+    found = settings_of_markets(resolve({"markets": write(tmp_path, tables), "roads": "http://all"}))
+    assert [(one.roads_path, one.router_url) for one in found.values()] == [
+        (Path("maps/a"), ""),
+        (None, "http://b:5000"),
+        (Path("c"), "https://{profile}.c"),
+        (None, "http://all"),
+    ]
+
+
+@pytest.mark.parametrize("name", ["roads", "router"])
+@pytest.mark.parametrize("url", ["ftp://me:secret@host", "http://me:secret@", "http://me:secret@host:port"])
+def test_an_invalid_url_of_a_router_is_refused_without_its_password(name: str, url: str) -> None:
+    with pytest.raises(SettingsError, match=rf"{name} \(flag\): must be the http:// or https:// URL") as refused:
+        resolve({name: url})
+    assert "secret" not in str(refused.value)
+
+
 @pytest.mark.parametrize(
     ("text", "message"),
     [
