@@ -40,7 +40,7 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         promise_us = max(promise_us, order.direct_us, windows_allow_us(job, state.job_rules, trip))
         # No shared trip ends after a promise that rounds keep, so the learned one would shrink until none is shared.
         if matching.promise.keep and (matching.sharing.under_way or matching.sharing.jobs_per_offer > 1):
-            promise_us = max(promise_us, promised_us(job, state.job_rules) or 0)
+            promise_us = max(promise_us, promised_us(job, state.job_rules, order.ready_us) or 0)
     job.arrival.probability = probability
     for field, at_us in zip(_times(job), (early_us, median_us, late_us, promise_us), strict=True):
         set_time(field, -(-max(at_us, trip.visits[LAST].after_us) // SECOND) * SECOND)
