@@ -112,7 +112,7 @@ class PositionRewriter:
         if rewrite is not None:
             rewrite(self, event)
         rewrite_places(event, self.rounding)
-        event.ClearField("road_legs")  # their keys would reveal the true positions
+        event.ClearField("road_legs")  # their checksums would reveal the true positions
         number = self._end_shift(event)
         if number is not None:
             self.positions.grow_to(number)

@@ -105,10 +105,10 @@ def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
 @contextmanager
 def legs_on_the_log(roads: Roads, event: events_pb.Event) -> Iterator[None]:
     """Let the travel model read the legs of an event while it is applied, and add those that the table gave."""
-    roads.logged = logged = {leg.key: (leg.metres, leg.seconds) for leg in event.road_legs}
+    roads.logged = logged = {leg.checksum: (leg.metres, leg.seconds) for leg in event.road_legs}
     try:
         yield
     finally:
         roads.logged = None
-    for key, (metres, seconds) in list(logged.items())[len(event.road_legs) :]:
-        event.road_legs.add(key=key, metres=metres, seconds=seconds)
+    for checksum, (metres, seconds) in list(logged.items())[len(event.road_legs) :]:
+        event.road_legs.add(checksum=checksum, metres=metres, seconds=seconds)

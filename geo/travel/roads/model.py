@@ -68,7 +68,7 @@ class Roads:
     - ``router_profiles``: the profiles that the router serves, ascending; empty without a router.
     - ``routes``: the router's recent answers.
     - ``missing``: if it is a set, ``route`` adds to it each query that has no answer yet.
-    - ``logged``: while an event is applied, its legs by key; see ``OnRoads.leg``.
+    - ``logged``: while an event is applied, its legs by checksum; see ``OnRoads.leg``.
     """
 
     table: RoadTimes | None = None
@@ -122,10 +122,10 @@ class OnRoads:
         logged = self.roads.logged
         if logged is None:
             return self._model.leg(from_lat, from_lng, to_lat, to_lng, at_s)
-        key = crc32(_packed(from_lat, from_lng, to_lat, to_lng, self.profile))
-        found = logged.get(key) or self._model.leg(from_lat, from_lng, to_lat, to_lng, at_s)
+        checksum = crc32(_packed(from_lat, from_lng, to_lat, to_lng, self.profile))
+        found = logged.get(checksum) or self._model.leg(from_lat, from_lng, to_lat, to_lng, at_s)
         if self.roads.table is not None:
-            logged[key] = found
+            logged[checksum] = found
         return found
 
     def embed(self, lat: Floats, lng: Floats) -> Floats:

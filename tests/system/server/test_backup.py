@@ -32,6 +32,7 @@ from load_tests.load.processes.server import scratch_directory, with_empty_datab
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.cli.main import app
 from services.worker.privacy.erasures import Erasures, erasure
+from services.worker.recovery import restoring
 from services.worker.recovery.restoring import restore
 from tests.support.hosting import market_host
 from tests.support.kit import Bench, call_by, spec
@@ -171,17 +172,19 @@ async def test_only_one_backup_at_a_time_writes_to_a_folder(scratch, server) -> 
     assert written["added"] == written["sequence"] > 0
 
 
-async def test_a_restore_that_failed_before_its_first_event_can_be_repeated(pool) -> None:
+async def test_a_restore_that_failed_at_any_event_can_be_repeated(pool, monkeypatch) -> None:
     bench = Bench()
     bench.assign()
     log = bench.log
 
-    def damaged() -> Iterator[events_pb.Event]:
+    def damaged(written: int) -> Iterator[events_pb.Event]:
+        yield from log[:written]
         raise BackupError("damaged")
-        yield log[0]
 
-    with pytest.raises(BackupError):
-        await restore(pool, "repeated", damaged())
+    monkeypatch.setattr(restoring, "BATCH", 2)
+    for written in 0, 5, 3:
+        with pytest.raises(BackupError):
+            await restore(pool, "repeated", damaged(written))
     verifier = await restore(pool, "repeated", iter(log))
     assert (verifier.events, verifier.violation_count) == (len(log), 0)
 

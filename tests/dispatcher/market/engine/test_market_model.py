@@ -17,6 +17,7 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
 from dispatcher.policy import load
+from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -27,6 +28,7 @@ from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
 from tests.dispatcher.market.engine.model_rush import BY_OPERATOR, CHANCE, CONSTRAINTS, WEST, RushRules
 from tests.dispatcher.market.engine.model_series import SeriesRules
 from tests.support.kit import Bench, call_by, place_at, spec, stop
+from tests.support.river import RiverTown
 from tests.support.zones import collection
 
 REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
@@ -43,12 +45,13 @@ class MarketModel(RushRules, SeriesRules):
     @initialize(
         policy=st.sampled_from(["shared", "plain", "prop22", "nyc-tlc", "fairwork", "delivery", "rides"]),
         learned=st.booleans(),
+        on_roads=st.booleans(),
         revise=st.booleans(),
         wave=st.sampled_from([0, 3]),
         chance=CHANCE,
         target=jobs,
     )
-    def open(self, policy, learned, revise, wave, chance):
+    def open(self, policy, learned, on_roads, revise, wave, chance):
         chosen = load(policy)
         chosen.offers.wave_size = wave
         chosen.payments.on_account = learned
@@ -70,7 +73,7 @@ class MarketModel(RushRules, SeriesRules):
             straight = policy_pb.StraightLineTravel(circuity=1.3, speeds_mps=[5.5])
             learns = policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=5.0)
             chosen.travel.learned.CopyFrom(learns)
-        self.bench = Bench(chosen, collection(WEST))
+        self.bench = Bench(chosen, collection(WEST), Roads(RiverTown() if on_roads else None))
         return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
 
     @rule(
@@ -403,7 +406,7 @@ def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions()
     reached = Counter()
     for seed in (14, 15, 32, *range(16, 32), *range(33, 60)):  # put seeds first that together reach everything
         model, chance = MarketModel(reached), Random(seed)
-        model.open("shared", learned=seed % 3 == 0, revise=seed % 2, wave=3, chance=chance)
+        model.open("shared", learned=seed % 3 == 0, on_roads=seed % 4 == 1, revise=seed % 2, wave=3, chance=chance)
         model.rush(chance, steps=150)
         model.teardown()
         if all(reached[name] for name in wanted):

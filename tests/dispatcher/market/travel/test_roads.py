@@ -1,0 +1,174 @@
+"""On roads, each vehicle takes its own routes, the router prices trips, and the log needs neither router nor table."""
+
+from __future__ import annotations
+
+from math import inf
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, PolicyError
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, coarse
+from dispatcher.market import Market, queries
+from geo.travel.models import Profile
+from geo.travel.roads.model import Roads, Route, RouteQuery
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+from tests.support.kit import HERE, SECRET, Bench, north, stop
+from tests.support.river import EDGE_M, RiverTown
+
+CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
+ALL = tuple(Profile)
+# 1 km by the footbridge, 5 km by car.
+ACROSS = north(1_000)
+TO_THE_OTHER_BANK = RouteQuery(HERE, ACROSS, Profile.CAR)
+
+
+def town(preset: str | policy_pb.Policy = "plain", **roads: object) -> Bench:
+    chosen = policy.load(preset) if isinstance(preset, str) else preset
+    return Bench(chosen, roads=Roads(**{"table": RiverTown()} | roads))
+
+
+def learning() -> policy_pb.Policy:
+    chosen = policy.load("plain")
+    chosen.matching.max_reach.seconds = 3_600
+    straight = policy_pb.StraightLineTravel(circuity=1.3, speeds_mps=[5.5])
+    chosen.travel.learned.CopyFrom(policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=0.1))
+    return chosen
+
+
+def deliver(bench: Bench, job_id: str = "job", **more: object) -> job_pb.Job:
+    return bench.place(job_id, kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(bench.now), **more)
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared", "delivery", "rides"])
+@pytest.mark.parametrize(
+    ("vehicle", "metres", "speed_mps"), [(CAR, 5_000, 5.5), (BICYCLE, 1_000, 4.2), (FOOT, 1_000, 1.4)]
+)
+def test_a_courier_is_offered_and_planned_on_the_routes_of_their_vehicle(preset, vehicle, metres, speed_mps) -> None:
+    chosen = policy.load(preset)
+    chosen.matching.max_reach.seconds = 3_600
+    bench = town(chosen)
+    bench.online(at=ACROSS, vehicle_type=vehicle)
+    deliver(bench, dropoff=ACROSS)
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert (offer.pickup_distance_metres, offer.pickup_duration.seconds) == (metres, int(metres / speed_mps))
+    bench.answer(offer.offer_id)
+    for plan in offer.plan, queries.courier(bench.market, "bo").plan:
+        pickup_s, dropoff_s = ((micros(one.expected_time) - bench.now) / SECOND for one in plan)
+        assert (pickup_s, dropoff_s - pickup_s) == pytest.approx([metres / speed_mps] * 2, abs=61)
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared", "delivery"])
+def test_a_bicycle_at_the_footbridge_wins_against_a_nearer_car(preset: str) -> None:
+    bench = town(preset)
+    bench.online("car", north(600))
+    bench.online("bicycle", ACROSS, vehicle_type=BICYCLE)
+    deliver(bench, dropoff=north(-800))
+    bench.round()
+    assert [offer.courier_id for offer in queries.offers(bench.market).values()] == ["bicycle"]
+
+
+@pytest.mark.parametrize(
+    ("prepared", "allowed", "metres", "seconds"),
+    [
+        (tuple(Profile), [], 5_000, 910),
+        (tuple(Profile), [FOOT, BICYCLE], 1_000, 239),
+        ((Profile.FOOT,), [], 1_000, 715),
+    ],
+)
+def test_a_trip_is_priced_by_the_first_profile_that_it_allows(prepared, allowed, metres, seconds) -> None:
+    job = deliver(town(table=RiverTown(profiles=prepared)), dropoff=ACROSS, vehicle_types=allowed)
+    assert (job.trip_distance_metres, job.trip_duration.seconds) == (metres, seconds)
+
+
+@pytest.mark.parametrize(
+    ("table", "source"), [(RiverTown(), job_pb.TRIP_SOURCE_TABLE), (None, job_pb.TRIP_SOURCE_STRAIGHT_LINE)]
+)
+def test_a_price_is_marked_until_the_router_has_answered_every_leg(table, source) -> None:
+    routes, missing, further = {}, set(), north(2_000)
+    bench = town(table=table, router_profiles=(Profile.CAR,), routes=routes, missing=missing)
+    assert bench.place("first", dropoff=ACROSS).trip_source == source
+    assert missing == {TO_THE_OTHER_BANK}
+    routes[TO_THE_OTHER_BANK] = Route(4_321, 600)
+    routed = bench.place("second", dropoff=ACROSS)
+    assert (routed.trip_source, routed.trip_distance_metres) == (job_pb.TRIP_SOURCE_ROUTER, 4_321)
+    assert bench.place("third", stops=[stop(ACROSS)], dropoff=further).trip_source == source
+    assert not Bench().place().trip_source
+
+
+@pytest.mark.parametrize(
+    ("far", "field"),
+    [
+        ("pickup", "spec.pickup.position"),
+        ("dropoff", "spec.dropoff.position"),
+        ("stop", "spec.stops[0].place.position"),
+    ],
+)
+def test_a_stop_far_from_a_street_is_refused_with_its_field(far: str, field: str) -> None:
+    def order(metres: float) -> dict[str, object]:
+        place = north(EDGE_M + metres)
+        return {"stops": [stop(place)]} if far == "stop" else {far: place}
+
+    bench = town()
+    bench.place("near", **order(400))
+    with pytest.raises(InvalidField, match="more than 500 m from a street") as refused:
+        bench.place(**order(600))
+    assert (refused.value.field, refused.value.reason) == (field, "FAR_FROM_STREET")
+
+
+@pytest.mark.parametrize(
+    ("route", "reason"), [(Route(900, 90, end_off_m=501), "FAR_FROM_STREET"), (Route(inf, inf), "NO_WAY")]
+)
+def test_the_router_knows_better_than_the_table_which_places_it_reaches(route: Route, reason: str) -> None:
+    with pytest.raises(InvalidField) as refused:
+        town(routes={TO_THE_OTHER_BANK: route}).place(dropoff=ACROSS)
+    assert (refused.value.field, refused.value.reason) == ("spec.dropoff.position", reason)
+
+
+def test_learned_corrections_apply_on_top_of_the_table_and_the_router() -> None:
+    routes: dict[RouteQuery, Route] = {}
+    bench = town(learning(), routes=routes)
+    bench.online()
+    for number in range(8):
+        bench.serve(f"there-{number}", trip_s=2 * 910, dropoff=ACROSS)
+        bench.serve(f"back-{number}", trip_s=2 * 910, pickup=ACROSS, dropoff=HERE)
+    assert bench.place("by-table", dropoff=ACROSS).trip_duration.seconds == pytest.approx(2 * 910, rel=0.05)
+    routes[TO_THE_OTHER_BANK] = Route(5_000, 800)
+    assert bench.place("by-router", dropoff=ACROSS).trip_duration.seconds == pytest.approx(2 * 800, rel=0.05)
+
+
+def test_a_market_gains_and_loses_roads_when_it_resumes_and_its_log_needs_none() -> None:
+    bench = Bench(learning())
+    bench.online()
+    for number, (roads, metres) in enumerate([(Roads(RiverTown()), 5_000), (Roads(), 1_300)] * 2):
+        bench.market = Market.restore(bench.market.snapshot())
+        bench.market.use_roads(roads)
+        bench.take(bench.market.resuming(bench.now, secret=SECRET))
+        bench.serve(f"job-{number}", dropoff=ACROSS)
+        assert bench.job(f"job-{number}").trip_distance_metres == pytest.approx(metres, abs=5)
+        assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+        bench.serve(f"back-{number}", pickup=ACROSS, dropoff=HERE)
+
+
+def test_a_log_without_its_legs_is_read_but_served_only_with_the_roads_of_its_policy() -> None:
+    chosen = policy.load("plain")
+    chosen.travel.roads.network = "river"
+    bench = town(chosen)
+    bench.online()
+    bench.serve(dropoff=ACROSS)
+    assert any(event.road_legs for event in bench.log)
+    for event in bench.log:
+        PositionRewriter(coarse(7), LoggedPositions(), {"bo": 1}).rewrite(event)
+    assert not any(event.road_legs for event in bench.log)
+    market = Market.replay(bench.log)
+    assert queries.job(market, "job").pay == bench.job().pay
+    with pytest.raises(PolicyError, match="gig travel roads EXTRACT --out river"):
+        market.resuming(bench.now, secret=SECRET)
+    chosen.travel.roads.network = "atlantis"
+    with pytest.raises(PolicyError, match=r"no road network 'atlantis' is loaded here \(loaded: river\)"):
+        bench.do(commands.SetPolicy(policy=chosen, operator_id="op"))

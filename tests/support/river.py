@@ -1,0 +1,45 @@
+"""A town whose road times follow from a formula: streets in a grid, and a river from west to east."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from geo.travel.models import PROFILE_MPS, Profile, StraightLine, one_great_circle_m
+from geo.units import Floats, Ints
+from tests.support.kit import HERE, north
+
+# In metres from HERE: the river to the north, the bridge for cars to the east, and the edge of the town. The footbridge
+# is due north.
+RIVER_M, BRIDGE_M, EDGE_M = 500.0, 2_000.0, 30_000.0
+_DEGREES = np.subtract(north(1, 1), HERE)
+_LINE = StraightLine(1.0, (PROFILE_MPS.item(Profile.CAR),))
+
+
+@dataclass(frozen=True)
+class RiverTown:
+    """Implements ``geo.travel.roads.model.RoadTimes``."""
+
+    profile: Ints | int = Profile.CAR
+    profiles: tuple[Profile, ...] = tuple(Profile)
+    name, digest = "river", b"river"
+    half_pickup_service_s = half_dropoff_service_s = 0.0
+    embed, radius = staticmethod(_LINE.embed), staticmethod(_LINE.radius)
+
+    def on(self, profile: Ints | int) -> RiverTown:
+        return replace(self, profile=profile)
+
+    def legs(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float):
+        from_y, to_y = ((np.asarray(lat) - HERE[0]) / _DEGREES[0] for lat in (from_lat, to_lat))
+        from_x, to_x = ((np.asarray(lng) - HERE[1]) / _DEGREES[1] for lng in (from_lng, to_lng))
+        via_x = np.where((from_y < RIVER_M) == (to_y < RIVER_M), to_x, np.where(self.profile, 0.0, BRIDGE_M))
+        metres = abs(to_y - from_y) + abs(via_x - from_x) + abs(to_x - via_x)
+        return metres, metres / _LINE.speed(at_s)
+
+    def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:
+        metres, seconds = self.legs(from_lat, from_lng, to_lat, to_lng, at_s)
+        return float(metres), float(seconds)
+
+    def street_distance_m(self, latitude: float, longitude: float) -> float:
+        return max(one_great_circle_m(*HERE, latitude, longitude) - EDGE_M, 0.0)
