@@ -1,110 +1,168 @@
-"""`gig bench roads`: tables of times and distances, and single legs, on road networks."""
+"""`gig bench roads`: how fast and how well rounds choose by the table of a road network, compared with OSRM itself."""
 
 from __future__ import annotations
 
+import re
 import time
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import Sequence
+from dataclasses import replace
+from importlib.util import find_spec
 from pathlib import Path
-from typing import Annotated, Any
+from statistics import median
+from tempfile import TemporaryDirectory
+from typing import Annotated
 
 import numpy as np
-import shapely
 import typer
+from scipy.optimize import linear_sum_assignment
+from scipy.spatial import cKDTree
 
-from geo.travel.roads import RoadsError
-from geo.travel.roads.building import Built, build
-from geo.travel.roads.network import Network, Streets, Way
-from geo.travel.roads.routing import Router
-from geo.units import Floats, position_keys
+from geo.travel.models import PROFILE_MPS, Profile
+from geo.travel.roads.files import RoadsError, folder_of, load_tables
+from geo.travel.roads.model import OnRoads, Roads
+from geo.travel.roads.table import RoadTable, on_sphere
+from geo.units import Floats
+from load_tests.benchmarks.generated_rounds import CENTRE, TRAVEL, Points, deliveries, rides
 from load_tests.benchmarks.harness import Benchmark, Result, progress
-from load_tests.research.traces.cargo import SPEED_MPS, read_roads
-from services.local.roads import read_network
+from matching.problem import Problem
+from matching.solve.round import solve
+from services.cli.data.travel import profile_named
+from services.local.osrm import graph_of, install_osrm, routes_between, running_routed
+from services.local.roads import MISSING, prepare
 
-ENDINGS = (".rnet", ".osm", ".pbf", ".osm.gz", ".osm.bz2")
-# The generated city has this many streets in each direction, this many degrees apart. Every tenth is a main street.
-GRID_STREETS, GRID_DEGREES = 70, 0.001
-LEGS = 200
+# Times are the medians of rounds with these seeds.
+SEEDS = range(1, 6)
+CANDIDATES = 20
+# The round with bundles: its orders, its couriers and its budget in seconds.
+BUNDLES = 50, 25, 0.27
+# The generated city has this many streets in each direction, this many degrees apart.
+GRID_STREETS, GRID_DEGREES = 12, 0.001
 
 
 def run(
-    networks: Annotated[
-        list[Path] | None,
-        typer.Argument(
-            help="OpenStreetMap extracts, Cargo networks (.rnet), or folders with such files.",
-            show_default="a generated city",
-        ),
+    extract: Annotated[
+        Path | None, typer.Argument(help="OpenStreetMap extract.", show_default="a small generated city")
     ] = None,
-    starts: Annotated[int, typer.Option(min=1, max=2_000, help="Number of rows of the table.")] = 1_000,
-    ends: Annotated[int, typer.Option(min=1, max=20_000, help="Number of columns of the table.")] = 10_000,
+    profile: Annotated[str, typer.Option(help="Means of travel: car, bicycle or foot.")] = "car",
+    prepared: Annotated[
+        Path | None, typer.Option(help="Network from `gig travel roads`, to measure instead of preparing an extract.")
+    ] = None,
+    couriers: Annotated[int, typer.Option("--couriers", "--starts", min=1, max=2_000, help="In a round.")] = 1_000,
+    jobs: Annotated[int, typer.Option("--jobs", "--ends", min=1, max=2_000, help="In a round.")] = 200,
 ) -> Result:
-    """Measure a table of times and distances between random points on road networks, and single legs."""
-    sources: dict[str, Callable[[], Built]] = {file.name: partial(_read, file) for file in _files(networks or [])}
-    results = []
-    for name, source in (sources or {"generated": _generated}).items():
-        progress(f"Measuring {name}")
-        began = time.perf_counter()
-        built = source()
-        about = {"name": name, "vertices": built.network.vertices, "prepare_s": round(time.perf_counter() - began, 2)}
-        results.append(about | _measured(built.network, starts, ends))
-    return {"starts": starts, "ends": ends, "networks": results}
+    """Prepare an extract, and measure rounds by its table against straight lines and against OSRM's exact times."""
+    chosen, prepare_s = profile_named(profile), None
+    with TemporaryDirectory() as scratch:
+        if prepared is None:
+            progress(f"Preparing {extract or 'a generated city'}")
+            prepared, began = Path(scratch, "city"), time.perf_counter()
+            prepare(extract or _generated(Path(scratch, "city.osm")), prepared, [chosen])
+            prepare_s = round(time.perf_counter() - began, 1)
+        return {"prepare_s": prepare_s} | _measured(City(prepared, chosen), jobs, couriers)
 
 
-def _measured(network: Network, starts: int, ends: int) -> dict[str, Any]:
-    """Return the times of a table and of single legs. Each begins with an empty cache."""
-    rng, router = np.random.default_rng(1), Router(network)
-    here, there = _points(network, starts, rng), _points(network, ends, rng)
-    began, processor = time.perf_counter(), time.process_time()
-    _, seconds = router.legs(here[:, :1], here[:, 1:], there[:, 0], there[:, 1], 0.0)
+class City:
+    """Moves generated rounds onto the streets of one profile of a network. Raises RoadsError."""
+
+    def __init__(self, path: Path, profile: Profile) -> None:
+        self.table, self.profile = RoadTable(path), profile
+        if profile not in self.table.profiles:
+            raise RoadsError(f"--prepared {path}: has no profile {profile.name.lower()}; choose another --profile")
+        self._cells = load_tables(path)[0][profile]
+        self._centres = cKDTree(on_sphere(*self._cells.centres.T))
+
+    def round(self, problem: Problem) -> Problem:
+        """Return a round with its places in the city, and with couriers of the profile. It uses straight lines."""
+        jobs, couriers = problem.jobs, problem.couriers
+        latitude, longitude = self._moved(jobs.latitude, jobs.longitude)
+        to_latitude, to_longitude = self._moved(jobs.to_latitude, jobs.to_longitude)
+        jobs = replace(jobs, latitude=latitude, longitude=longitude, to_latitude=to_latitude, to_longitude=to_longitude)
+        latitude, longitude = self._moved(couriers.latitude, couriers.longitude)
+        pace = couriers.pace * PROFILE_MPS[Profile.CAR] / PROFILE_MPS[self.profile]
+        profile = np.full(len(couriers), self.profile)
+        couriers = replace(couriers, latitude=latitude, longitude=longitude, pace=pace, profile=profile)
+        return replace(problem, jobs=jobs, couriers=couriers)
+
+    def on_roads(self, problem: Problem) -> Problem:
+        """Return a round that uses the table."""
+        return replace(problem, travel=OnRoads(TRAVEL, Roads(self.table)))
+
+    def _moved(self, latitude: Floats, longitude: Floats) -> Points:
+        """Move points to the middle of the map. Those that lie far from its streets move into the nearest cell."""
+        centres = self._cells.centres
+        points = np.stack([latitude, longitude], axis=1) - CENTRE + np.median(centres, axis=0)
+        away_m, cell = self._centres.query(on_sphere(*points.T))
+        reach_m = self._cells.reach_m[cell]
+        share = (away_m % reach_m + 1e-9) / (away_m + 1e-9)
+        moved = centres[cell] + (points - centres[cell]) * share[:, None]
+        return moved[:, 0], moved[:, 1]
+
+
+def _measured(city: City, jobs: int, couriers: int) -> Result:
+    progress("Timing rounds")
+    rounds = [city.round(rides(seed, jobs, couriers, CANDIDATES)) for seed in SEEDS]
+    bundles = [city.round(deliveries(seed, *BUNDLES)) for seed in SEEDS]
     result = {
-        "table_s": round(time.perf_counter() - began, 2),
-        "table_processor_s": round(time.process_time() - processor, 2),
-        "no_route_share": round(float(np.isinf(seconds).mean()), 4),
+        "round_ms": _solving_ms([*map(city.on_roads, rounds)]),
+        "round_straight_ms": _solving_ms(rounds),
+        "bundle_ms": _solving_ms([*map(city.on_roads, bundles)]),
+        "bundle_straight_ms": _solving_ms(bundles),
     }
-    router, legs = Router(network), np.hstack([_points(network, LEGS, rng), _points(network, LEGS, rng)]).tolist()
-    for key in ("first_leg_ms", "repeated_leg_ms"):
-        processor = time.process_time()
-        for from_lat, from_lng, to_lat, to_lng in legs:
-            router.leg(from_lat, from_lng, to_lat, to_lng, 0.0)
-        result[key] = round((time.process_time() - processor) * 1000 / LEGS, 3)
-    return result
+    progress("Asking OSRM")
+    with running_routed(install_osrm(), graph_of(folder_of(city.table.path), city.profile)) as (url, pid):
+        peak_mib = _peak_mib(city, pid)
+        return {"peak_mib": peak_mib} | result | _accuracy(city.on_roads(rounds[0]), url)
 
 
-def _points(network: Network, count: int, rng: np.random.Generator) -> Floats:
-    """Return random points (count, 2) on streets. They lie between junctions, which is the slower case."""
-    segments = network.segments[rng.integers(len(network.segments), size=count)]
-    return segments[:, 0] + rng.random((count, 1)) * (segments[:, 1] - segments[:, 0])
+def _solving_ms(problems: Sequence[Problem]) -> float:
+    """Return the median processor time of rounds, after one that warms up."""
+    took_s = []
+    for problem in (problems[0], *problems):
+        began = time.process_time()
+        solve(problem)
+        took_s.append(time.process_time() - began)
+    return round(median(took_s[1:]) * 1000, 1)
 
 
-def _files(paths: Sequence[Path]) -> Iterator[Path]:
-    for path in paths:
-        found = [file for file in sorted(path.iterdir()) if file.name.endswith(ENDINGS)] if path.is_dir() else [path]
-        if not found:
-            raise RoadsError(f"{path}: has no file that ends with one of {', '.join(ENDINGS)}")
-        yield from found
+def _peak_mib(city: City, pid: int) -> int:
+    """Return the memory for serving the profile: the most that osrm-routed has used, and the whole table."""
+    peak_kib = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text("utf-8-sig"))[0]
+    files = folder_of(city.table.path).glob(f"{city.profile.name.lower()}.*.npy")
+    return round((int(peak_kib) * 1024 + sum(file.stat().st_size for file in files)) / 2**20)
 
 
-def _read(path: Path) -> Built:
-    return build(cargo_streets(path)) if path.suffix == ".rnet" else read_network(path, "car")[1]
+def _accuracy(problem: Problem, url: str) -> Result:
+    """Compare a round with OSRM's times for all its pairs of a courier and a job.
+
+    The error is that of all candidates. The loss compares the round's choice with the best one for the same jobs.
+    """
+    starts, ends = (np.stack([side.latitude, side.longitude], axis=1) for side in (problem.couriers, problem.jobs))
+    exact_s = np.nan_to_num(routes_between(url, starts, ends).seconds, nan=86_400.0)
+    chosen = solve(problem)
+    if not chosen.matched.any():
+        raise RuntimeError("no courier is within reach of a job on this map; give more --couriers")
+    courier, job = chosen.candidates.courier, chosen.candidates.job
+    _, table_s = problem.legs(courier, *starts[courier].T, *ends[job].T)
+    served_s = exact_s[:, chosen.matched]
+    loss_s = exact_s[chosen.courier[chosen.matched], chosen.matched].mean()
+    loss_s -= served_s[linear_sum_assignment(served_s)].mean()
+    return {
+        "pickup_error_median_s": round(float(np.median(abs(table_s - exact_s[courier, job]))), 1),
+        "pickup_loss_s": round(float(loss_s), 1),
+    }
 
 
-def cargo_streets(rnet: Path) -> Streets:
-    """Return a Cargo network as two-way streets. Nodes at the same position become one."""
-    graph = read_roads(rnet, rnet.with_suffix(".edges"))
-    links = np.stack([graph.latitude, graph.longitude], axis=1)[graph.links()]
-    merged = shapely.get_parts(shapely.line_merge(shapely.multilinestrings(links)))
-    return Streets([_way(number, shapely.get_coordinates(line), SPEED_MPS * 3.6) for number, line in enumerate(merged)])
+def _generated(path: Path) -> Path:
+    """Write an extract with a grid of streets."""
+    ids = np.arange(GRID_STREETS**2).reshape(GRID_STREETS, -1) + 1
+    lines = ['<osm version="0.6">']
+    for (row, column), node in np.ndenumerate(ids):
+        lines.append(f'<node id="{node}" lat="{40 + row * GRID_DEGREES:.4f}" lon="{column * GRID_DEGREES:.4f}"/>')
+    for way, nodes in enumerate([*ids, *ids.T], 1):
+        references = "".join(f'<nd ref="{node}"/>' for node in nodes)
+        lines.append(f'<way id="{way}">{references}<tag k="highway" v="residential"/></way>')
+    path.write_text("\n".join([*lines, "</osm>"]), "utf-8")
+    return path
 
 
-def _generated() -> Built:
-    degrees = np.arange(GRID_STREETS) * GRID_DEGREES
-    grid = np.stack(np.meshgrid(40.7 + degrees, -74.0 + degrees), axis=-1)
-    lines = [*grid, *grid.swapaxes(0, 1)]
-    return build(Streets([_way(number, line, 25.0 if number % 10 else 50.0) for number, line in enumerate(lines)]))
-
-
-def _way(number: int, positions: Floats, kmh: float) -> Way:
-    return Way(number, position_keys(positions[:, 0], positions[:, 1]).tolist(), positions, (kmh, kmh))
-
-
-BENCHMARK = Benchmark(run, short="--starts 200 --ends 2000")
+BENCHMARK = Benchmark(run, short="--jobs 50 --couriers 200", missing=lambda: None if find_spec("osmium") else MISSING)

@@ -41,7 +41,7 @@ def _explained(error: Exception) -> tuple[str, int] | None:
     from dispatcher.core.errors import DispatchError, PolicyError
     from dispatcher.log.backup import BackupError
     from dispatcher.log.files import LogFileError
-    from geo.travel.roads import RoadsError
+    from geo.travel.roads.files import RoadsError
     from services.edge.auth.keys import KeysError
     from services.feed.streams import FeedError
     from services.local.postgres import EmbeddedPostgresError

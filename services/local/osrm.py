@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -10,15 +12,21 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
 from typing import IO
+from urllib.parse import urlsplit
 from zipfile import ZipFile
 
+import numpy as np
+
 from geo.travel.models import Profile
+from geo.travel.roads.building import Routes
 from geo.travel.roads.files import RoadsError
+from geo.units import Floats
 from services.local.installations import installation_folder, move_into_place, newest_first
 from services.local.nats import HOST, free_port
 from services.runtime.process import end_with_parent
@@ -129,22 +137,28 @@ def graph_of(folder: Path, profile: Profile) -> Path:
     return folder / f"{profile.name.lower()}.osrm"
 
 
-def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile) -> None:
-    """Write OSRM's files of a profile into a folder. ``extract``: an .osm.pbf file. Raises RoadsError.
+def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile) -> bool:
+    """Write OSRM's files of a profile into a folder, and return whether it has any street. Raises RoadsError.
 
-    They are for multi-level Dijkstra. Contraction hierarchies would take hours to prepare for a grid of streets.
+    ``extract``: an .osm.pbf file. The files are for multi-level Dijkstra, because contraction hierarchies take far
+    longer to prepare for a grid of streets.
     """
     graph = graph_of(folder, profile)
     link = graph.with_suffix(".osm.pbf")  # OSRM names its files after the extract
     link.symlink_to(extract.absolute())
     environment = {"GIG_OSRM_PROFILES": str(osrm.profiles), "GIG_OSRM_PROFILE": profile.name.lower()}
-    for name, *arguments in (
-        ("osrm-extract", "--profile", str(PROFILE), str(link.absolute())),
-        ("osrm-partition", str(graph.absolute())),
-        ("osrm-customize", str(graph.absolute())),
-    ):
-        _run(name, [osrm.programs / name, "--verbosity", "WARNING", *arguments], environment)
-    link.unlink()
+    try:
+        _run("osrm-extract", [osrm.programs / "osrm-extract", "--profile", PROFILE, link.absolute()], environment)
+    except RoadsError as error:
+        if re.search("no edges remaining|no snappable edges", str(error)):
+            return False
+        raise
+    finally:
+        link.unlink()
+    for name in ("osrm-partition", "osrm-customize"):
+        _run(name, [osrm.programs / name, graph.absolute()])
+    shutil.copymode(f"{graph}.mldgr", f"{graph}.fileIndex")  # OSRM lets only the owner read this one
+    return True
 
 
 # --- Serving
@@ -190,3 +204,23 @@ def running_routed(osrm: Osrm, graph: Path) -> Iterator[tuple[str, int]]:
 def _accepts(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex((HOST, port)) == 0
+
+
+def routes_between(url: str, starts: Floats, ends: Floats) -> Routes:
+    """Return the routes between points (n, 2) and (m, 2), from the osrm-routed at a URL. Raises RoadsError.
+
+    It is one request without a time limit, because OSRM searches once for each start and each end of a request.
+    """
+    places = ";".join(f"{lng:.6f},{lat:.6f}" for lat, lng in np.concatenate([starts, ends]).tolist())
+    numbers = [*map(str, range(len(starts) + len(ends)))]
+    query = f"sources={';'.join(numbers[: len(starts)])}&destinations={';'.join(numbers[len(starts) :])}"
+    try:
+        with closing(HTTPConnection(urlsplit(url).netloc)) as connection:
+            connection.request("GET", f"/table/v1/any/{places}?{query}&annotations=distance,duration")
+            table = json.load(connection.getresponse())
+    except (OSError, HTTPException, ValueError) as error:
+        raise RoadsError(f"osrm-routed ended, perhaps because the machine ran out of memory: {error}") from error
+    if table["code"] != "Ok":
+        raise RoadsError(f"osrm-routed computed no table: {table.get('message', table['code'])}")
+    snapped = np.array([source["location"][::-1] for source in table["sources"]])
+    return Routes(snapped, np.array(table["distances"], np.float64), np.array(table["durations"], np.float64))

@@ -4,7 +4,14 @@ api_version = 4
 package.path = os.getenv('GIG_OSRM_PROFILES') .. '/?.lua;' .. package.path
 
 local profile = require(os.getenv('GIG_OSRM_PROFILE'))
-local process_way = profile.process_way
+local setup, process_way = profile.setup, profile.process_way
+
+-- No request excludes tolls, motorways or ferries. Each such choice would take as much time and memory as the profile.
+function profile.setup()
+  local settings = setup()
+  settings.excludable = nil
+  return settings
+end
 
 function profile.process_way(settings, way, result, relations)
   process_way(settings, way, result, relations)

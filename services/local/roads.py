@@ -2,30 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import fcntl
+import os
+import re
+import shutil
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 
-from geo.travel.models import TravelTime
-from geo.travel.roads import Roads, RoadsError
-from geo.travel.roads.building import Built, build
-from geo.travel.roads.files import save
-from geo.travel.roads.network import Streets
-from geo.travel.roads.profiles import PROFILES
+from geo.travel.models import Profile
+from geo.travel.roads.building import Built, Routes, Street, build_table, streets_of
+from geo.travel.roads.files import RoadsError, folder_of, save_tables
+from geo.travel.roads.table import RoadTable
+from geo.units import Floats
+from services.local.osrm import Osrm, graph_of, install_osrm, prepare_graph, routes_between, running_routed
+from services.runtime.progress import ProgressCallback, ignore_progress
 from services.runtime.settings import SettingsError
 
 MISSING = "reading an OpenStreetMap extract needs the extra roads. Run: pip install 'gig-dispatch[roads]'"
 
 
-def networks(path: Path | None) -> dict[str, TravelTime]:
-    """Return the road network at a path without file endings, by its name. Raises SettingsError."""
-    return {} if path is None else {path.name: open_roads(path)}
-
-
-def open_roads(path: Path) -> Roads:
+def open_roads(path: Path) -> RoadTable:
     """Return the road network at a path without file endings. Raises SettingsError."""
     try:
-        return Roads(str(path))
+        return RoadTable(path)
     except RoadsError as error:
         raise SettingsError(f"roads: {error}") from error
 
@@ -35,37 +37,112 @@ def street_tiles_of(network: Path) -> Path:
     return network.with_name(f"{network.name}.pmtiles")
 
 
-def read_network(extract: Path, profile: str) -> tuple[Streets, Built]:
-    """Return the streets and the network of an extract: .osm, .osm.gz, .osm.bz2 or .osm.pbf. Raises RoadsError."""
+def network_beside(extract: Path) -> Path:
+    """Return the usual path of an extract's network: its own, without the endings."""
+    return extract.parent / re.sub(r"(?<=.)(\.(osm|xml|pbf|gz|bz2))+$", "", extract.name)
+
+
+def prepare(
+    extract: Path, out: Path, profiles: Collection[Profile], progress: ProgressCallback = ignore_progress
+) -> dict[Profile, Built]:
+    """Write the network ``out`` of an extract, and return the tables of the profiles that have streets in it.
+
+    ``extract``: .osm, .osm.gz, .osm.bz2 or .osm.pbf. An earlier network at ``out`` stays until the new one is complete.
+    Raises RoadsError.
+    """
     if find_spec("osmium") is None or find_spec("mapbox_vector_tile") is None:
         raise RoadsError(MISSING)
-    from services.local.osm_extract import read_streets
+    from services.local.osm_extract import copy_extract, read_streets
+    from services.local.street_tiles import write_street_tiles
 
     if not extract.is_file():
         raise RoadsError(f"there is no file {extract}: give an OpenStreetMap extract such as city.osm.pbf")
-    streets = read_streets(extract, PROFILES[profile])
-    if not streets.ways:
-        raise RoadsError(
-            f"{extract}: has no streets for the profile {profile}; it needs ways with the tag highway,"
-            " and their nodes with ids above 0"
-        )
-    built = build(streets)
-    if not built.network.section.size:
-        raise RoadsError(f"{extract}: has only one-way streets from which no route leads back; give a larger extract")
-    return streets, built
-
-
-def prepare(extract: Path, out: Path, profile: str, progress: Callable[[str], None]) -> Built:
-    """Write the network ``out`` of an extract, and map tiles with its streets. Raises RoadsError."""
-    progress(f"Reading {extract}")
-    streets, built = read_network(extract, profile)
-    from services.local.street_tiles import write_street_tiles
-
-    progress("Drawing the map")
-    try:
-        out.parent.mkdir(parents=True, exist_ok=True)
-        write_street_tiles(streets.ways, street_tiles_of(out))
-        save(built.network, out)
-    except (OSError, ValueError) as error:  # a path without a name gives ValueError
-        raise RoadsError(f"--out {out}: cannot be written: {error}") from error
+    if out.name in ("", ".."):
+        raise RoadsError(f"--out {out}: must end with a name for the network, such as roads/city")
+    with _drafting(out) as (draft, copy):
+        progress(0.0, f"Reading {extract}")
+        copy_extract(extract, copy)
+        streets = read_streets(copy)
+        progress(0.02, "Installing OSRM")
+        osrm = install_osrm()
+        try:
+            built = _write_tables(osrm, copy, streets, folder_of(draft), profiles, progress)
+        except RoadsError as error:
+            raise RoadsError(f"{extract}: {error}") from error
+        progress(TABLES_END, "Drawing the map")
+        write_street_tiles(streets, street_tiles_of(draft))
     return built
+
+
+# The shares of the whole work at which the tables begin and end.
+TABLES_BEGIN, TABLES_END = 0.05, 0.9
+
+
+def _write_tables(
+    osrm: Osrm,
+    extract: Path,
+    streets: Sequence[Street],
+    folder: Path,
+    profiles: Collection[Profile],
+    progress: ProgressCallback,
+) -> dict[Profile, Built]:
+    """Write OSRM's files and the tables into a new folder. Raises RoadsError if no profile has a street."""
+    folder.mkdir()
+    built, share = {}, (TABLES_END - TABLES_BEGIN) / len(profiles)
+    for number, profile in enumerate(sorted(profiles)):
+        own, name = streets_of(streets, profile), profile.name.lower()
+        progress(TABLES_BEGIN + share * number, f"Preparing the routes for {name}")
+        if not all(street.is_tunnel for street in own) and prepare_graph(osrm, extract, folder, profile):
+            progress(TABLES_BEGIN + share * (number + 0.3), f"Computing the table for {name}")
+            built[profile] = build_table(own, profile, partial(_routes, osrm, graph_of(folder, profile)))
+    if not built:
+        raise RoadsError(
+            f"has no streets for the profile {' or '.join(profile.name.lower() for profile in sorted(profiles))};"
+            " it needs ways with the tag highway, and their nodes with ids above 0"
+        )
+    save_tables({profile: each.table for profile, each in built.items()}, folder)
+    return built
+
+
+def _routes(osrm: Osrm, graph: Path, points: Floats) -> Routes:
+    with running_routed(osrm, graph) as (url, _):
+        return routes_between(url, points, points)
+
+
+@contextmanager
+def _drafting(out: Path) -> Iterator[tuple[Path, Path]]:
+    """Yield the path of a draft of the network ``out``, and a path for a temporary .osm.pbf file.
+
+    If the block succeeds, the files of the draft replace those of ``out``. Processes that have the old files open keep
+    them. Raises RoadsError.
+    """
+    try:
+        with _empty_folder(out.with_name(f"{out.name}.unfinished")) as scratch:
+            (drafts := scratch / "new").mkdir()
+            yield drafts / out.name, scratch / "extract.osm.pbf"
+            for new in list(drafts.iterdir()):
+                old = out.with_name(new.name)
+                if new.is_dir() and old.exists():
+                    old.rename(scratch / "old")
+                new.replace(old)
+    except BlockingIOError:
+        raise RoadsError(f"--out {out}: another process is preparing this network; wait for it to end") from None
+    except OSError as error:
+        raise RoadsError(f"--out {out}: cannot be written: {error}") from error
+
+
+@contextmanager
+def _empty_folder(folder: Path) -> Iterator[Path]:
+    """Yield an empty folder inside ``folder``, and remove both afterwards. Raises BlockingIOError if it is in use."""
+    folder.mkdir(parents=True, exist_ok=True)
+    lock, work = os.open(folder, os.O_RDONLY), folder / "work"
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        try:
+            shutil.rmtree(work, ignore_errors=True)  # left by a process that was killed
+            work.mkdir()
+            yield work
+        finally:
+            shutil.rmtree(folder, ignore_errors=True)
+    finally:
+        os.close(lock)

@@ -15,13 +15,16 @@ import shapely
 from pmtiles.tile import Compression, TileType, zxy_to_tileid
 from pmtiles.writer import Writer
 
-from geo.travel.roads.network import Way
+from geo.travel.roads.building import FOOTWAYS, Street
 from geo.units import E7, Floats
 
 # Browsers enlarge the tiles of the last zoom.
-ZOOMS = range(9, 15)
-# Below this zoom, tiles have only main streets: those with at least this speed (km/h).
-ALL_STREETS_ZOOM, MAIN_KMH = 12, 40
+ZOOMS, CENTRE_ZOOM = range(9, 15), 12
+# The usual speed of each kind of street and its links, in km/h. The page draws those from 50 km/h as main streets.
+KMH = {"motorway": 90, "trunk": 85, "primary": 65, "secondary": 55, "tertiary": 40} | dict.fromkeys(FOOTWAYS, 5)
+OTHER_KMH = 25
+# The least speed of the streets in the tiles of each zoom.
+LEAST_KMH = {9: 40, 10: 40, 11: 40, 12: OTHER_KMH, 13: OTHER_KMH, 14: 0}
 LAYER = "speeds"
 # In tile units: the width of a tile, and how far lines extend beyond its edges so that they join without gaps.
 EXTENT, MARGIN = 4096, 64
@@ -30,20 +33,18 @@ LAST_LATITUDE = 85.05
 ATTRIBUTION = "© OpenStreetMap"
 
 
-def write_street_tiles(ways: Sequence[Way], path: Path) -> None:
+def write_street_tiles(ways: Sequence[Street], path: Path) -> None:
     """Write the ways as tiles to a PMTiles file. ``ways`` must not be empty."""
     positions = np.concatenate([way.positions for way in ways])
-    of_way = np.repeat(np.arange(len(ways)), [len(way.nodes) for way in ways])
+    of_way = np.repeat(np.arange(len(ways)), [len(way.positions) for way in ways])
     lines = np.asarray(shapely.linestrings(_projected(positions), indices=of_way))
-    unfinished = path.with_name(f"{path.name}.unfinished")
-    with unfinished.open("wb") as file:
+    with path.open("wb") as file:
         writer = Writer(file)
         for zoom in ZOOMS:
             for tile_id, tile in _tiles(ways, lines, zoom):
                 writer.write_tile(tile_id, gzip.compress(tile, mtime=0))
         layers = [{"id": LAYER, "fields": {"name": "String", "speed": "Number"}}]
         writer.finalize(_header(positions), {"vector_layers": layers, "attribution": ATTRIBUTION})
-    unfinished.replace(path)
 
 
 def _projected(positions: Floats) -> Floats:
@@ -52,31 +53,35 @@ def _projected(positions: Floats) -> Floats:
     return np.stack([(positions[:, 1] + 180) / 360, (1 - np.arcsinh(np.tan(latitude)) / np.pi) / 2], axis=1)
 
 
-def _tiles(ways: Sequence[Way], lines: Any, zoom: int) -> Iterator[tuple[int, bytes]]:
+def _tiles(ways: Sequence[Street], lines: Any, zoom: int) -> Iterator[tuple[int, bytes]]:
     """Yield the tiles of a zoom in the order of the file. ``lines``: the projected line of each way."""
     across = 1 << zoom
     scaled = shapely.simplify(shapely.transform(lines, lambda points: points * across * EXTENT), 1.0)
     ranges = np.clip(shapely.bounds(scaled) // EXTENT, 0, across - 1).astype(int).tolist()
     inside: defaultdict[tuple[int, int], list[int]] = defaultdict(list)
     for number, (west, north, east, south) in enumerate(ranges):
-        if zoom >= ALL_STREETS_ZOOM or max(ways[number].speeds_kmh) >= MAIN_KMH:
+        if _kmh(ways[number]) >= LEAST_KMH[zoom]:
             for place in product(range(west, east + 1), range(north, south + 1)):
                 inside[place].append(number)
     for tile_id, place in sorted((zxy_to_tileid(zoom, *place), place) for place in inside):
         yield tile_id, _tile([ways[number] for number in inside[place]], scaled[inside[place]], place, zoom)
 
 
-def _tile(ways: Sequence[Way], lines: Any, place: tuple[int, int], zoom: int) -> bytes:
+def _tile(ways: Sequence[Street], lines: Any, place: tuple[int, int], zoom: int) -> bytes:
     moved = shapely.transform(lines, lambda points: points - np.multiply(place, EXTENT))
     clipped = shapely.clip_by_rect(moved, -MARGIN, -MARGIN, EXTENT + MARGIN, EXTENT + MARGIN)
     features = []
     for way, line in zip(ways, clipped, strict=True):
         name = {"name": way.name} if way.name and zoom == ZOOMS[-1] else {}
-        features.append({"geometry": line, "properties": {"speed": round(max(way.speeds_kmh))} | name})
+        features.append({"geometry": line, "properties": {"speed": _kmh(way)} | name})
     tile: bytes = mapbox_vector_tile.encode(
         {"name": LAYER, "features": features}, default_options={"y_coord_down": True, "extents": EXTENT}
     )
     return tile
+
+
+def _kmh(way: Street) -> int:
+    return KMH.get(way.kind.removesuffix("_link"), OTHER_KMH)
 
 
 def _header(positions: Floats) -> dict[str, Any]:
@@ -85,4 +90,4 @@ def _header(positions: Floats) -> dict[str, Any]:
     # One unit more on each side, so that even a single straight street has an area.
     places = {f"{name}_e7": round(degrees * E7) - 1 for name, degrees in least.items()}
     places |= {"max_lon_e7": round(east * E7) + 1, "max_lat_e7": round(north * E7) + 1}
-    return {"tile_type": TileType.MVT, "tile_compression": Compression.GZIP, "center_zoom": ALL_STREETS_ZOOM} | places
+    return {"tile_type": TileType.MVT, "tile_compression": Compression.GZIP, "center_zoom": CENTRE_ZOOM} | places

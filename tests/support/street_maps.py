@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from itertools import count
 from math import cos, radians
 from pathlib import Path
 from xml.sax.saxutils import quoteattr
 
-from geo.travel.roads import Roads
-from services.local.roads import prepare
+import numpy as np
+
+from geo.travel.models import Profile
+from geo.travel.roads.building import Routes, Street, build_table
+from geo.travel.roads.files import folder_of, save_tables
+from geo.travel.roads.table import RoadTable
+from geo.units import Floats
 
 BLOCK_M = 200.0
 DEGREES = BLOCK_M / 111_195
+# For tables without OSRM: the speed of each profile, and the number of cells.
+MPS, CELLS = (7.0, 4.0, 1.0), 300
 
 Node = tuple[float, float]
 
@@ -24,7 +33,7 @@ class StreetMap:
         self._nodes: dict[Node, int] = {}
         self._node_tags: dict[Node, str] = {}
         self._ways: list[str] = []
-        self._relations: list[str] = []
+        self._streets: list[Street] = []
 
     def place(self, row: float, column: float) -> tuple[float, float]:
         latitude, longitude = self._corner
@@ -34,6 +43,7 @@ class StreetMap:
         """Add a residential street, unless the tags say otherwise. Two underscores in a key are a colon."""
         number, refs = next(self._ids), "".join(f'<nd ref="{self._node(node)}"/>' for node in nodes)
         self._ways.append(f'<way id="{number}">{refs}{_tags({"highway": "residential"} | tags)}</way>')
+        self._streets.append(Street(np.array([self.place(*node) for node in nodes]), "residential"))
         return number
 
     def grid(self, side: int, step: int = 1) -> StreetMap:
@@ -47,15 +57,6 @@ class StreetMap:
     def tag(self, node: Node, **tags: str) -> None:
         self._node_tags[node] = _tags(tags)
 
-    def restrict(self, start: int, via: Node | int, end: int, **tags: str) -> None:
-        """Add a turn restriction via a node or a way."""
-        middle = ("way", via) if isinstance(via, int) else ("node", self._node(via))
-        roles = {"from": ("way", start), "via": middle, "to": ("way", end)}
-        members = "".join(f'<member type="{kind}" ref="{ref}" role="{role}"/>' for role, (kind, ref) in roles.items())
-        self._relations.append(
-            f'<relation id="{next(self._ids)}">{members}{_tags({"type": "restriction"} | tags)}</relation>'
-        )
-
     def write(self, path: Path, without: Node | None = None) -> Path:
         """Write the map. ``without``: a node that lies beyond the border of the extract."""
         nodes = [
@@ -65,16 +66,31 @@ class StreetMap:
             for node, number in self._nodes.items()
             if node != without
         ]
-        path.write_text("\n".join(['<osm version="0.6">', *nodes, *self._ways, *self._relations, "</osm>"]), "utf-8")
+        path.write_text("\n".join(['<osm version="0.6">', *nodes, *self._ways, "</osm>"]), "utf-8")
         return path
 
-    def prepared(self, folder: Path, profile: str = "car", name: str = "city") -> Roads:
-        prepare(self.write(folder / f"{name}.osm"), folder / name, profile, lambda _: None)
-        return Roads(str(folder / name))
+    def prepared(
+        self, folder: Path, name: str = "city", river: float | None = None, profiles: Sequence[Profile] = (Profile.CAR,)
+    ) -> RoadTable:
+        """Write and open a table without OSRM. Routes follow rows and columns, at ``MPS``.
 
-    def blocks(self, roads: Roads, start: Node, end: Node) -> float:
-        """Return the length of the fastest route in blocks, to one decimal."""
-        return round(roads.leg(*self.place(*start), *self.place(*end), 0.0)[0] / BLOCK_M, 1)
+        ``river``: a column that no route crosses.
+        """
+        (files := folder_of(folder / name)).mkdir()
+        built = {each: build_table(self._streets, each, partial(self._routes, each, river), CELLS) for each in profiles}
+        save_tables({profile: each.table for profile, each in built.items()}, files)
+        return RoadTable(folder / name)
+
+    def _routes(self, profile: Profile, river: float | None, points: Floats) -> Routes:
+        blocks = (points - self._corner) / np.subtract(self.place(1, 1), self._corner)
+        metres = abs(blocks[:, None] - blocks).sum(axis=2) * BLOCK_M
+        if river is not None:
+            metres[(blocks[:, 1:] < river) != (blocks[:, 1] < river)] = np.nan
+        return Routes(points, metres, metres / MPS[profile])
+
+    def blocks(self, roads: RoadTable, start: Node, end: Node) -> float:
+        """Return the length of a leg in blocks."""
+        return roads.leg(*self.place(*start), *self.place(*end), 0.0)[0] / BLOCK_M
 
     def _node(self, node: Node) -> int:
         return self._nodes.setdefault(node, len(self._nodes) + 1)

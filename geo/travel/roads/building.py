@@ -1,262 +1,254 @@
-"""Build a road network from streets: cut ways into sections, apply turn restrictions, and find the cut-off parts."""
+"""Build the table of a profile: divide its streets into cells, and ask a router for the routes between them."""
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from itertools import count
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
+import shapely
+from numpy.typing import NDArray
 from scipy.sparse import csr_array
-from scipy.sparse.csgraph import connected_components
+from scipy.sparse.csgraph import dijkstra
 from scipy.spatial import cKDTree
 
-from geo.travel.models import great_circle_m
-from geo.travel.roads.network import Network, Restriction, Streets, cost_of
-from geo.travel.roads.routing import on_sphere
-from geo.units import Bools, Floats, Ints
+from geo.travel.models import EARTH_RADIUS_M, PROFILE_MPS, Profile, great_circle_m
+from geo.travel.roads.files import CellTable, RoadsError
+from geo.travel.roads.table import on_sphere
+from geo.units import Bools, Floats, Ints, position_keys
 
-# Different nodes can have the same position. Their segment gets this length in metres, so that shares are defined.
-SHORTEST_M = 0.01
-
-# A part is a fragment, such as a car park behind a barrier, if it has less than this length of streets ...
-LEAST_ISLAND_M = 5_000.0
-# ... and comes at least this near to a larger part.
-NEAR_M = 500.0
-NO_PART = -1
+DEGREE_M = EARTH_RADIUS_M * np.pi / 180
+# A router's time grows with the number of cells, and a table's size with its square. Small maps get small cells.
+MOST_CELLS = 2048
 
 
-# --- Sections
+class Street(NamedTuple):
+    """A way of OpenStreetMap. ``positions`` (n, 2): latitudes and longitudes. ``kind``: its tag highway."""
+
+    positions: Floats
+    kind: str
+    name: str = ""
+    is_tunnel: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Sections:
-    """The sections of streets.
+class Routes(NamedTuple):
+    """A router's routes from n points to m points.
 
-    ``way`` (s,): the index in ``Streets.ways``. ``junctions`` (s, 2): the first and the last junction, as indices in
-    ``nodes``. ``nodes``: the ids of the junctions, ascending. The other fields are as in ``Network``, but include the
-    segments of unusable sections.
+    ``snapped`` (n, 2): the places on streets where they start. ``metres``, ``seconds`` (n, m): NaN without a route.
     """
 
-    way: Ints
-    junctions: Ints
-    nodes: Ints
+    snapped: Floats
     metres: Floats
     seconds: Floats
-    segments: Floats
-    section: Ints
-    shares: Floats
-
-
-def _sections_of(streets: Streets) -> Sections:
-    """Cut one or more ways into sections. Ends of ways, shared nodes and barriers are junctions."""
-    ways = streets.ways
-    way = np.repeat(np.arange(len(ways)), [len(each.nodes) for each in ways])
-    node = np.concatenate([each.nodes for each in ways]).astype(np.int64)
-    position = np.concatenate([each.positions for each in ways])
-    _, which, uses = np.unique(node, return_inverse=True, return_counts=True)
-    is_first, is_last = np.diff(way, prepend=-1) > 0, np.diff(way, append=len(ways)) > 0
-    is_junction = is_first | is_last | (uses[which] > 1) | np.isin(node, list(streets.barriers))
-
-    start = np.flatnonzero(~is_last)
-    here, there = position[start], position[start + 1]
-    length = np.maximum(great_circle_m(here[:, 0], here[:, 1], there[:, 0], there[:, 1]), SHORTEST_M)
-    section = np.cumsum(is_junction[start]) - 1
-    metres = np.bincount(section, length).astype(np.float64)
-    until = np.cumsum(length) - (np.cumsum(metres) - metres)[section]
-    shares = np.clip(np.stack([until - length, until], axis=1) / metres[section, None], 0.0, 1.0)
-
-    first, last = start[is_junction[start]], start[is_junction[start + 1]] + 1
-    nodes, junctions = np.unique(np.stack([node[first], node[last]], axis=1), return_inverse=True)
-    speeds_mps = np.array([each.speeds_kmh for each in ways])[way[first]] / 3.6
-    with np.errstate(divide="ignore"):
-        seconds = metres[:, None] / speeds_mps
-    segments = np.stack([here, there], axis=1)
-    return Sections(way[first], junctions.reshape(-1, 2), nodes, metres, seconds, segments, section, shares)
-
-
-# --- Turn restrictions and barriers
-#
-# An ordinary junction is one vertex. A junction with a restriction or a barrier gets a vertex for each direction that
-# arrives or leaves, and an edge without cost for each permitted turn (Kirby and Potts, "The minimum route problem for
-# networks with turn penalties and prohibitions", Transportation Research 3, 1969).
-
-
-@dataclass(frozen=True, slots=True)
-class Turns:
-    """The vertices of sections, as in ``Network``.
-
-    ``edges`` (t, 2): the permitted turns at split junctions. ``restrictions``: the number of restrictions applied.
-    """
-
-    leaves: Ints
-    arrives: Ints
-    origins: Ints
-    destinations: Ints
-    edges: Ints
-    restrictions: int
-
-
-@dataclass(frozen=True, slots=True)
-class _Arm:
-    """The end of a section at a junction. ``end``: 0 for its first node, 1 for its last. ``way``: its way's id."""
-
-    section: int
-    end: int
-    way: int
-
-
-def _turns_of(streets: Streets, sections: Sections) -> Turns:
-    """Return the vertices and turns. A restriction is left out if one of its ways does not reach its node."""
-    rules: defaultdict[int, list[Restriction]] = defaultdict(list)
-    for restriction in streets.restrictions:
-        rules[restriction.via].append(restriction)
-    arms_at: defaultdict[int, list[_Arm]] = defaultdict(list)
-    is_special = np.isin(sections.nodes, [*rules, *streets.barriers])
-    for section, end in np.argwhere(is_special[sections.junctions]).tolist():
-        arms_at[int(sections.junctions[section, end])].append(
-            _Arm(section, end, streets.ways[sections.way[section]].id)
-        )
-
-    leaves, arrives = sections.junctions.copy(), sections.junctions[:, ::-1].copy()
-    destinations, new_vertex = sections.junctions.copy(), count(sections.nodes.size)
-    edges: list[tuple[int, int]] = []
-    applied = 0
-    for origin, arms in arms_at.items():
-        node, ways = int(sections.nodes[origin]), {arm.way for arm in arms}
-        here = [rule for rule in rules[node] if {rule.from_way, rule.to_way} <= ways]
-        applied += len(here)
-        destination = next(new_vertex)
-        inward, outward = ({arm: next(new_vertex) for arm in arms} for _ in range(2))
-        edges.append((origin, destination))
-        for arm in arms:
-            leaves[arm.section, arm.end], arrives[arm.section, 1 - arm.end] = outward[arm], inward[arm]
-            destinations[arm.section, arm.end] = destination
-            following = [arm] if node in streets.barriers else [to for to in arms if _may_turn(arm, to, here)]
-            edges += [(origin, outward[arm]), (inward[arm], destination)]
-            edges += [(inward[arm], outward[to]) for to in following]
-    return Turns(leaves, arrives, sections.junctions, destinations, np.array(edges, np.int64).reshape(-1, 2), applied)
-
-
-def _may_turn(start: _Arm, end: _Arm, rules: Sequence[Restriction]) -> bool:
-    def names(rule: Restriction) -> bool:
-        # A forbidden turn from a way to itself is a U-turn, even if the way continues beyond the junction.
-        return rule.to_way == end.way and (rule.only or start.way != end.way or start == end)
-
-    own = [rule for rule in rules if rule.from_way == start.way]
-    only = [rule for rule in own if rule.only]
-    return not any(names(rule) for rule in own if not rule.only) and (not only or any(map(names, only)))
-
-
-# --- Cut-off parts
-#
-# A part is a strongly connected component: routes lead from each of its streets to all others.
-
-
-@dataclass(frozen=True, slots=True)
-class Island:
-    """A part of a network other than the largest one.
-
-    ``name``: the name of its longest named section; may be empty. ``metres``: the total length of its streets.
-    ``is_fragment``: whether points on it snap to the nearest street of another part.
-    """
-
-    name: str
-    latitude: float
-    longitude: float
-    metres: float
-    is_fragment: bool
-
-
-def _islands_of(network: Network, names: Sequence[str]) -> tuple[list[Island], Bools]:
-    """Return the islands, the largest first, and whether points may lie on each section, shape (s,).
-
-    Points may not lie on fragments, or on one-way streets with no route back. ``names``: the name of each section.
-    """
-    part = _parts(network)
-    inside = np.flatnonzero(part != NO_PART)
-    if not inside.size:
-        return [], np.zeros(part.size, bool)
-    metres = np.bincount(part[inside], network.metres[inside])
-    is_large = (metres >= LEAST_ISLAND_M) | (np.arange(metres.size) == metres.argmax())
-    segments = network.segments[part[network.section] != NO_PART].reshape(-1, 2)
-    part_of_point = np.repeat(part[network.section][part[network.section] != NO_PART], 2)
-    points, on_large = on_sphere(segments[:, 0], segments[:, 1]), is_large[part_of_point]
-    away_m, _ = cKDTree(points[on_large]).query(points[~on_large])
-    is_fragment = np.isin(np.arange(metres.size), part_of_point[~on_large][away_m <= NEAR_M])
-
-    named_first = sorted(inside.tolist(), key=lambda section: (bool(names[section]), network.metres[section]))
-    best = {int(part[section]): section for section in named_first}
-    islands = []
-    for number in sorted(best, key=lambda number: (-metres[number], number))[1:]:
-        latitude, longitude = network.segments[np.searchsorted(network.section, best[number]), 0].tolist()
-        islands.append(
-            Island(names[best[number]], latitude, longitude, float(metres[number]), bool(is_fragment[number]))
-        )
-    return islands, (part != NO_PART) & ~is_fragment[part]
-
-
-def _parts(network: Network) -> Ints:
-    """Return the part of each section, shape (s,); NO_PART if no route leads back to it."""
-    shape = network.vertices, network.vertices
-    graph = csr_array((np.ones(len(network.edges)), (network.edges[:, 0], network.edges[:, 1])), shape=shape)
-    _, label = connected_components(graph, connection="strong")
-    returns = np.isfinite(network.seconds) & (label[network.leaves] == label[network.arrives])
-    # If its directions lie in different parts, a section belongs to the one with more vertices.
-    direction = np.where(returns, np.bincount(label)[label[network.leaves]], 0).argmax(axis=1)
-    chosen = label[network.leaves[np.arange(direction.size), direction]]
-    return np.where(returns.any(axis=1), chosen, NO_PART).astype(np.int64)
-
-
-# --- The network
 
 
 @dataclass(frozen=True, slots=True)
 class Built:
-    """A built network, with a report of its islands, dead ends and turn restrictions.
+    """A table, with the width of its cells and a point on each island: a part without a route to the largest one."""
 
-    ``dead_end_metres``: the length of the one-way streets from which no route leads back. ``restrictions``,
-    ``unused_restrictions``: how many turn restrictions apply, and how many are left out.
+    table: CellTable
+    cell_m: float
+    islands: list[tuple[float, float]]
+
+
+def build_table(
+    streets: Sequence[Street], profile: Profile, router: Callable[[Floats], Routes], most_cells: int = MOST_CELLS
+) -> Built:
+    """Build the table of a profile from its ``streets_of``. Raises RoadsError.
+
+    ``router`` returns the routes between all of some points (n, 2).
+    """
+    points = _points_on(streets)
+    cell_m, centres = _cells(points, most_cells)
+    routes = router(centres)
+    part = _parts(routes)
+    kept = np.flatnonzero(part != NO_PART)
+    pairs = np.ix_(kept, kept)
+    routes, part = Routes(routes.snapped[kept], routes.metres[pairs], routes.seconds[pairs]), part[kept]
+    detour_m, pace = _detours_and_paces(routes, profile, cell_m)
+    positions, cell = _nearest_cells(points, routes.snapped)
+    away_m, reach_m = great_circle_m(*positions.T, *routes.snapped[cell].T), np.zeros(kept.size)
+    # The router has moved the centres off the streets that lie further away: they are closed to this profile.
+    is_usable = away_m <= away_m.min() + 2 * cell_m
+    positions, cell = positions[is_usable], cell[is_usable]
+    np.maximum.at(reach_m, cell, away_m[is_usable])
+    least_pace = np.array([pace.min()], np.float64)
+    table = CellTable(detour_m, pace, least_pace, routes.snapped, reach_m + STEP_M, *_raster(positions, cell))
+    islands = routes.snapped[np.unique(part, return_index=True)[1][1:]]
+    return Built(table, cell_m, [(latitude, longitude) for latitude, longitude in islands.tolist()])
+
+
+# --- Points on streets
+
+FAST = {"motorway", "motorway_link", "trunk", "trunk_link"}
+FOOTWAYS = {"footway", "path", "pedestrian", "steps", "cycleway", "bridleway", "track", "corridor", "platform"}
+# The kinds of streets on which a profile gets no cells. The router decides where its routes lead.
+WITHOUT_CELLS = {
+    Profile.CAR: FOOTWAYS,
+    Profile.BICYCLE: {"motorway", "motorway_link"},
+    Profile.FOOT: {"motorway", "motorway_link"},
+}
+# The greatest distance between two points of a street (m).
+STEP_M = 25.0
+
+
+def streets_of(streets: Sequence[Street], profile: Profile) -> list[Street]:
+    """Return the streets that get cells in the table of a profile."""
+    return [street for street in streets if street.kind not in WITHOUT_CELLS[profile]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Points:
+    """Points along streets, in columns of length n.
+
+    ``is_open``: whether it lies outside tunnels. ``is_typical``: whether it lies on an ordinary street, whose routes
+    are like those of the streets around it. ``links`` (m, 2): the pairs that follow each other on a street.
     """
 
-    network: Network
-    islands: list[Island]
-    dead_end_metres: float
-    restrictions: int
-    unused_restrictions: int
+    positions: Floats
+    is_open: Bools
+    is_typical: Bools
+    links: Ints
 
 
-def build(streets: Streets) -> Built:
-    """Build a network from one or more ways. It has no segments if no route leads back to any street."""
-    sections = _sections_of(streets)
-    turns = _turns_of(streets, sections)
-    is_open = np.isfinite(sections.seconds)
-    edges = np.concatenate([np.stack([turns.leaves[is_open], turns.arrives[is_open]], axis=1), turns.edges])
-    costs = np.concatenate([cost_of(sections.seconds, sections.metres[:, None])[is_open], np.zeros(len(turns.edges))])
-    # Keep the cheapest of parallel edges: a sparse matrix would add them up.
-    by_cost = np.argsort(costs, kind="stable")
-    edges, cheapest = np.unique(edges[by_cost], axis=0, return_index=True)
-    whole = Network(
-        edges=edges,
-        costs=costs[by_cost][cheapest],
-        metres=sections.metres,
-        seconds=sections.seconds,
-        leaves=turns.leaves,
-        arrives=turns.arrives,
-        origins=turns.origins,
-        destinations=turns.destinations,
-        segments=sections.segments,
-        section=sections.section,
-        shares=sections.shares,
-    )
-    islands, is_usable = _islands_of(whole, [streets.ways[way].name for way in sections.way.tolist()])
-    kept = is_usable[whole.section]
-    fragments_m = sum(island.metres for island in islands if island.is_fragment)
-    return Built(
-        replace(whole, segments=whole.segments[kept], section=whole.section[kept], shares=whole.shares[kept]),
-        islands,
-        max(float(whole.metres[~is_usable].sum()) - fragments_m, 0.0),
-        turns.restrictions,
-        len(streets.restrictions) - turns.restrictions + streets.unread_restrictions,
-    )
+def _points_on(streets: Sequence[Street]) -> _Points:
+    of_street = np.repeat(np.arange(len(streets)), [len(street.positions) for street in streets])
+    nodes = np.concatenate([street.positions for street in streets])
+    lines = shapely.segmentize(shapely.linestrings(nodes, indices=of_street), STEP_M / DEGREE_M)
+    positions, street = shapely.get_coordinates(lines, return_index=True)
+    _, first, point = np.unique(position_keys(*positions.T), return_index=True, return_inverse=True)
+    is_open = np.array([not each.is_tunnel for each in streets])[street]
+    is_typical = np.array([each.kind not in FAST | FOOTWAYS | {"service"} for each in streets])[street]
+    links = np.stack([point[:-1], point[1:]], axis=1)[street[:-1] == street[1:]]
+    return _Points(positions[first], np.bincount(point, is_open) > 0, np.bincount(point, is_typical) > 0, links)
+
+
+# --- Cells
+
+SMALLEST_CELL_M = 50.0
+GROWTH = 1.05
+
+
+def _cells(points: _Points, most: int) -> tuple[float, Floats]:
+    """Return the width of the cells in metres, and a point (n, 2) on a street near the middle of each."""
+    positions, is_typical = points.positions[points.is_open], points.is_typical[points.is_open]
+    metres, width = positions * _degree_m(positions), SMALLEST_CELL_M
+    while True:
+        row, column = (metres // width).astype(np.int64).T
+        _, cell, counts = np.unique((row << 32) + column, return_inverse=True, return_counts=True)
+        if counts.size <= most:
+            break
+        width *= max(GROWTH, (counts.size / most) ** 0.5)
+    middles = np.stack([np.bincount(cell, axis) / counts for axis in metres.T], axis=1)
+    order = np.lexsort((np.linalg.norm(metres - middles[cell], axis=1), ~is_typical, cell))
+    return width, positions[order[np.cumsum(counts) - counts]]
+
+
+def _degree_m(positions: Floats) -> Floats:
+    """Return the length of a degree of latitude and of longitude around the positions, in metres."""
+    return DEGREE_M * np.array([1.0, np.cos(np.radians(np.median(positions[:, 0])))])
+
+
+def _nearest_cells(points: _Points, centres: Floats) -> tuple[Floats, Ints]:
+    """Return the open points (n, 2) that streets connect with a centre, and the nearest centre of each.
+
+    Distances count along the streets, so that a cell does not reach across a river or a railway.
+    """
+    places, (here, there) = on_sphere(*points.positions.T), np.unique(points.links, axis=0).T
+    lengths = np.linalg.norm(places[here] - places[there], axis=1)
+    graph = csr_array((lengths, (here.astype(np.int32), there.astype(np.int32))), shape=(len(places), len(places)))
+    in_the_open = np.flatnonzero(points.is_open)
+    starts = in_the_open[cKDTree(places[in_the_open]).query(on_sphere(*centres.T))[1]]
+    _, _, start = dijkstra(graph, directed=False, indices=np.unique(starts), return_predecessors=True, min_only=True)
+    cell_at = np.zeros(len(places), np.int64)
+    cell_at[starts] = np.arange(len(centres))
+    reached = points.is_open & (start >= 0)
+    return points.positions[reached], cell_at[start[reached]]
+
+
+# --- Parts
+#
+# A part is a strongly connected component: routes lead from each of its cells to all others.
+
+NO_PART = -1
+# A part is a fragment, such as a car park behind a barrier, if it has less than this share of the largest one's cells
+# and comes this near (m) to a larger part.
+FRAGMENT_SHARE, NEAR_M = 0.1, 500.0
+
+
+def _parts(routes: Routes) -> Ints:
+    """Return the part of each cell, from 0 for the largest. Raises RoadsError if no route leads back to any cell.
+
+    Fragments, and cells that one can enter but not leave or the reverse, get NO_PART: their streets join other cells.
+    """
+    leads = np.isfinite(routes.seconds) | np.eye(len(routes.snapped), dtype=bool)
+    label, linked = (leads & leads.T).argmax(axis=1), leads | leads.T
+    labels, sizes = np.unique(label, return_counts=True)
+    if sizes.max() == 1 and leads.sum() > label.size:
+        raise RoadsError("has only one-way streets from which no route leads back; give a larger extract")
+    part, places = np.full(label.size, NO_PART), on_sphere(*routes.snapped.T)
+    for first in labels[np.argsort(-sizes, kind="stable")]:
+        members, larger = label == first, part != NO_PART
+        is_small = members.sum() < FRAGMENT_SHARE * sizes.max()
+        if linked[first, larger].any() or (
+            is_small and cKDTree(places[larger]).query(places[members])[0].min() <= NEAR_M
+        ):
+            continue
+        part[members] = part.max() + 1
+    return part
+
+
+# --- Detours and paces
+
+# The standard deviation of the weights with which nearby cells count, in widths of a cell.
+SMOOTHING = 0.6
+# Each pace includes this many metres at the usual speed, so that a cell without neighbours has one too.
+PRIOR_M = 5.0
+
+
+def _detours_and_paces(
+    routes: Routes, profile: Profile, cell_m: float
+) -> tuple[NDArray[np.float32], NDArray[np.float32]]:
+    """Return ``detour_m`` and ``pace`` of a ``CellTable``.
+
+    A single route depends on the one-way streets and turns at its two ends, which other points of the cells do not
+    share. So each entry is a weighted mean of the routes between the cells around both ends. Cells with a long detour
+    between them, as across a river, are not mixed.
+    """
+    straight_m = great_circle_m(routes.snapped[:, :1], routes.snapped[:, 1:], *routes.snapped.T)
+    detour_m = np.maximum(routes.metres - straight_m, 0.0)
+    np.fill_diagonal(detour_m, 0.0)
+    is_near = (straight_m <= 3 * SMOOTHING * cell_m) & (detour_m + detour_m.T <= 2 * cell_m)
+    weights = np.where(is_near, np.exp(-((straight_m / (SMOOTHING * cell_m)) ** 2) / 2), 0.0)
+    mixing = csr_array(weights / weights.sum(axis=1, keepdims=True))
+
+    def smoothed(values: Floats) -> Floats:
+        mean: Floats = mixing @ np.nan_to_num(values) @ mixing.T
+        return mean
+
+    seconds = smoothed(routes.seconds) * PROFILE_MPS[profile] + PRIOR_M
+    pace = seconds / (smoothed(routes.metres) + PRIOR_M) / PROFILE_MPS[Profile.CAR]
+    return np.where(np.isnan(detour_m), np.inf, smoothed(detour_m)).astype(np.float32), pace.astype(np.float32)
+
+
+# --- The raster
+
+MOST_PIXELS_ACROSS = 1024
+SMALLEST_PIXEL_M = 20.0
+
+
+def _raster(positions: Floats, cell: Ints) -> tuple[NDArray[np.uint16], Floats, Floats]:
+    """Return ``raster``, ``row_edges`` and ``column_edges``. Each pixel gets the cell of the nearest point."""
+    rows, columns = map(_pixels, positions.T, SMALLEST_PIXEL_M / _degree_m(positions))
+    # An exact search in a balanced tree is many times slower for pixels that lie far from all streets.
+    tree = cKDTree(on_sphere(*positions.T), balanced_tree=False, compact_nodes=False)
+    _, nearest = tree.query(on_sphere(*np.meshgrid(rows, columns, indexing="ij")), eps=0.1)
+    return cell[nearest].astype(np.uint16), (rows[1:] + rows[:-1]) / 2, (columns[1:] + columns[:-1]) / 2
+
+
+def _pixels(degrees: Floats, step: float) -> Floats:
+    """Return the middles of the pixels along one axis. Stretches without streets get none, so they cost nothing."""
+    while (occupied := np.unique(degrees // step)).size > MOST_PIXELS_ACROSS:
+        step *= max(GROWTH, occupied.size / MOST_PIXELS_ACROSS)
+    return (occupied + 0.5) * step

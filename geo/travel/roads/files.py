@@ -1,106 +1,95 @@
-"""Store a road network in a file, and open it."""
+"""The files of a prepared road network: store the tables of its profiles, and open them."""
 
 from __future__ import annotations
 
 import hashlib
-import zlib
-from dataclasses import fields
-from functools import lru_cache
-from io import BytesIO
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, fields
 from pathlib import Path
-from zipfile import BadZipFile
 
 import numpy as np
+from numpy.typing import NDArray
 
 from geo.travel.models import Profile
-from geo.travel.roads.network import Network
-from geo.travel.roads.routing import Router
+from geo.units import Floats
 
-# Increase it when the arrays of a network change their meaning.
-FORMAT = 1
+# Increase it when the arrays of a table change their meaning.
+FORMAT = 2
+INDEX = "network.json"
 
 
 class RoadsError(RuntimeError):
     """A road network cannot be prepared or opened. The message says why."""
 
 
-def folder_of(path: Path | str) -> Path:
+@dataclass(frozen=True, slots=True)
+class CellTable:
+    """The routes between the n cells of one profile. A cell is the streets around one point.
+
+    - ``detour_m`` (n, n): how much longer a route is than the straight line; infinite if there is none.
+    - ``pace`` (n, n): the seconds for each metre of a route, at the model's speed. ``least_pace`` (1,): their minimum.
+    - ``centres`` (n, 2): each cell's point, in degrees. ``reach_m`` (n,): the distance to its farthest street.
+    - ``raster`` (r, c): the cell of each pixel. ``row_edges`` (r - 1,), ``column_edges`` (c - 1,): the latitudes and
+      longitudes between pixels, ascending. The outer pixels have no end.
+    """
+
+    detour_m: NDArray[np.float32]
+    pace: NDArray[np.float32]
+    least_pace: Floats
+    centres: Floats
+    reach_m: Floats
+    raster: NDArray[np.uint16]
+    row_edges: Floats
+    column_edges: Floats
+
+
+def folder_of(path: Path) -> Path:
     """Return the folder with the tables of a network and OSRM's files. ``path`` has no file ending."""
     return Path(f"{path}.roads")
 
 
-def file_of(path: Path | str) -> Path:
-    """Return the file of a network. ``path`` has no file extension."""
-    return Path(f"{path}.roads.npz")
+def save_tables(tables: Mapping[Profile, CellTable], folder: Path) -> None:
+    """Write the tables into a folder, with an index that holds their SHA-256."""
+    digest = hashlib.sha256()
+    for profile, table in sorted(tables.items()):
+        for field in fields(CellTable):
+            file, array = _file(folder, profile, field.name), np.ascontiguousarray(getattr(table, field.name))
+            np.save(file, array)
+            digest.update(file.name.encode() + array.tobytes())
+    index = {"format": FORMAT, "digest": digest.hexdigest(), "profiles": [profile.name for profile in sorted(tables)]}
+    (folder / INDEX).write_text(json.dumps(index), "utf-8")
 
 
-def save(network: Network, path: Path) -> None:
-    """Write a network atomically. Equal networks give equal files."""
-    unfinished = Path(f"{file_of(path)}.unfinished")
-    with unfinished.open("wb") as file:
-        np.savez(file, format=FORMAT, **{field.name: getattr(network, field.name) for field in fields(network)})
-    unfinished.replace(file_of(path))
-
-
-class Roads(Router):
-    """A prepared road network. ``path``: the path of its file, without the extension.
-
-    ``name`` is the last part of the path. ``digest`` is the SHA-256 of its file.
-    Raises RoadsError if the file is missing or damaged.
-    """
-
-    def __init__(self, path: str) -> None:
-        content = _content(path)
-        super().__init__(_network(content, path))
-        self.path, self.name, self.digest = path, Path(path).name, hashlib.sha256(content).digest()
-
-    profiles = (Profile.CAR,)
-
-    def on(self, profile: object) -> Roads:  # noqa: ARG002
-        return self
-
-    def street_distance_m(self, latitude: float, longitude: float) -> float:  # noqa: ARG002
-        return 0.0
-
-    def __reduce__(self) -> tuple[object, tuple[str, bytes]]:
-        """Pickle the path, so that other processes open the file themselves."""
-        return opened, (self.path, self.digest)
-
-
-@lru_cache(maxsize=16)
-def opened(path: str, digest: bytes) -> Roads:  # noqa: ARG001 - a part of the cache's key
-    """Open a network once for each process and digest, so that its cached searches are reused."""
-    return Roads(path)
-
-
-def _content(path: str) -> bytes:
+def load_tables(path: Path) -> tuple[dict[Profile, CellTable], bytes]:
+    """Return the tables of a network and their digest. Processes share their memory. Raises RoadsError."""
+    folder, command = folder_of(path), f"`gig travel roads EXTRACT --out {path}`"
     try:
-        return file_of(path).read_bytes()
-    except FileNotFoundError:
-        if Path(path).is_file():
-            raise RoadsError(f"{path}: is a file; give the path that `gig travel roads` got as --out") from None
-        if Path(f"{path}.osrm.mldgr").exists():
-            raise RoadsError(
-                f"{path}: an earlier version prepared this road network for OSRM; {_remedy(path)}"
-            ) from None
-        raise RoadsError(f"{path}: no prepared road network; make one with {_command(path)}") from None
+        if not folder.is_dir():
+            raise RoadsError(f"{path}: {_why_missing(path, command)}")
+        index = json.loads((folder / INDEX).read_bytes())
+        if index["format"] != FORMAT:
+            raise RoadsError(f"{path}: another version prepared this road network; prepare it again with {command}")
+        profiles = [Profile[name] for name in index["profiles"]]
+        return {profile: _load(folder, profile) for profile in profiles}, bytes.fromhex(index["digest"])
+    except (FileNotFoundError, EOFError, KeyError, TypeError, ValueError) as error:
+        raise RoadsError(f"{folder} is damaged; prepare it again with {command}") from error
     except OSError as error:
-        raise RoadsError(f"{file_of(path)}: {error.strerror or error}") from error
+        raise RoadsError(f"{error.filename or folder}: {error.strerror or error}") from error
 
 
-def _network(content: bytes, path: str) -> Network:
-    try:
-        with np.lib.npyio.NpzFile(BytesIO(content)) as arrays:
-            if arrays["format"] != FORMAT:
-                raise RoadsError(f"{path}: another version prepared this road network; {_remedy(path)}")
-            return Network(**{field.name: arrays[field.name] for field in fields(Network)})
-    except (BadZipFile, EOFError, KeyError, NotImplementedError, ValueError, zlib.error) as error:
-        raise RoadsError(f"{file_of(path)} is damaged; {_remedy(path)}") from error
+def _why_missing(path: Path, command: str) -> str:
+    if any(Path(f"{path}.{ending}").exists() for ending in ("roads.npz", "osrm.mldgr")):
+        return f"an earlier version prepared this road network; prepare its extract again with {command}"
+    if path.is_file() or path.suffix == ".roads":
+        return "is not the name of a road network; give the path that `gig travel roads` prints, without an ending"
+    return f"no prepared road network; make one with {command}"
 
 
-def _remedy(path: str) -> str:
-    return f"prepare it again with {_command(path)}"
+def _load(folder: Path, profile: Profile) -> CellTable:
+    files = {field.name: _file(folder, profile, field.name) for field in fields(CellTable)}
+    return CellTable(**{name: np.asarray(np.load(file, mmap_mode="r")) for name, file in files.items()})
 
 
-def _command(path: str) -> str:
-    return f"`gig travel roads EXTRACT --out {path}`"
+def _file(folder: Path, profile: Profile, array: str) -> Path:
+    return folder / f"{profile.name.lower()}.{array}.npy"

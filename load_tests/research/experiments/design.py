@@ -6,7 +6,7 @@ import hashlib
 from dataclasses import dataclass
 from pathlib import Path
 
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.experiments.provenance import code_digest
 from load_tests.research.simulation.behaviour.settings import Behaviour
@@ -36,7 +36,7 @@ class Experiment:
     own_travel: bool = False
     keeps_logs: bool = False
     zones: str = ""
-    roads: Roads | None = None
+    roads: RoadTable | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class Run:
     own_travel: bool
     keeps_log: bool
     zones: str = ""
-    roads: Roads | None = None
+    roads: RoadTable | None = None
 
 
 def planned_runs(experiment: Experiment, out: Path) -> list[Run]:

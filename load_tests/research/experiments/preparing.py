@@ -9,7 +9,7 @@ from pathlib import Path
 import typer
 
 from dispatcher import policy as policies
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from geo.zones.documents import ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson
 from load_tests.research.experiments.design import Experiment, Variant
@@ -98,7 +98,7 @@ def check(experiment: Experiment, trace: Trace) -> None:
         typer.secho(f"warning: {warning}", err=True, fg=typer.colors.YELLOW)
 
 
-def read_roads(path: Path | None) -> Roads | None:
+def read_roads(path: Path | None) -> RoadTable | None:
     """Return the network that --roads names. Exits with a message if it cannot be opened."""
     with reported():
         return None if path is None else open_roads(path.absolute())

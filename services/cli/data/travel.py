@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+import shlex
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
@@ -29,62 +30,49 @@ from geo.travel.evaluation import (
     without_implausible,
 )
 from geo.travel.learned import LearnedTravel, fitted_hours
-from geo.travel.models import TravelTime
-from geo.travel.roads.building import Built, Island
-from geo.travel.roads.profiles import PROFILES
+from geo.travel.models import Profile, TravelTime
+from geo.travel.roads.building import Built
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail, reported
 from services.cli.output import print_table
-from services.local.roads import networks, prepare
+from services.local.roads import network_beside, open_roads, prepare
+from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings
 
 # --- Summary of a road network
 
-# The summary lists at most this many islands, and this many fragments.
+# The summary lists at most this many islands of a profile.
 LISTED = 10
 
 
-def summary_of(built: Built) -> dict[str, Any]:
-    """Return the description for --json. Lengths are in metres."""
+def _summary(built: Mapping[Profile, Built]) -> dict[str, Any]:
+    """Return the description for --json."""
     return {
-        "metres": round(float(built.network.metres.sum())),
-        "dead_end_metres": round(built.dead_end_metres),
-        "restrictions": built.restrictions,
-        "unused_restrictions": built.unused_restrictions,
-        "islands": [asdict(island) | {"metres": round(island.metres)} for island in built.islands],
+        "profiles": [
+            {"profile": profile.name.lower(), "cells": len(each.table.centres), "cell_metres": round(each.cell_m)}
+            for profile, each in built.items()
+        ],
+        "islands": [
+            {"profile": profile.name.lower(), "latitude": latitude, "longitude": longitude}
+            for profile, each in built.items()
+            for latitude, longitude in each.islands
+        ],
     }
 
 
-def print_summary(built: Built) -> None:
-    """Print the size of the network and its islands."""
-    restrictions = plural(built.restrictions, "turn restriction")
-    typer.echo(f"The network has {_length(built.network.metres.sum())} of streets and {restrictions}.")
-    if built.unused_restrictions:
-        unused = plural(built.unused_restrictions, "turn restriction")
-        typer.echo(f"Left out {unused}: those via several ways, or with a way that is closed or missing.")
-    islands = [island for island in built.islands if not island.is_fragment]
-    _list(islands, "island", "Jobs between an island and other streets are refused unless a route leads there.")
-    fragments = [island for island in built.islands if island.is_fragment]
-    _list(fragments, "fragment", "Points on a fragment move to the nearest connected street.")
-    if round(built.dead_end_metres):
-        length = _length(built.dead_end_metres)
-        typer.echo(f"No route leads back to {length} of one-way streets. Points there move to other streets.")
-
-
-def _list(islands: Sequence[Island], noun: str, effect: str) -> None:
-    if not islands:
+def _print_profile(name: str, built: Built | None) -> None:
+    """Print the size of a profile's table, and its islands."""
+    if built is None:
+        typer.echo(f"{name}: the extract has no streets for it, so it uses the routes of another profile.")
         return
-    typer.echo(f"Found {plural(len(islands), noun)} without a route to the other streets and back. {effect}")
-    for island in islands[:LISTED]:
-        name = "".join(filter(str.isprintable, island.name)) or "Streets without a name"
-        typer.echo(f"  {name}: {_length(island.metres)} at {island.latitude:.5f}, {island.longitude:.5f}")
-    if len(islands) > LISTED:
-        typer.echo(f"  and {len(islands) - LISTED:,} more, which --json lists")
-
-
-def _length(metres: float) -> str:
-    return f"{metres:.0f} m" if metres < 1000 else f"{metres / 1000:,.1f} km"
+    typer.echo(f"{name}: {plural(len(built.table.centres), 'cell')} of {built.cell_m:,.0f} m.")
+    if built.islands:
+        typer.echo(f"  Found {plural(len(built.islands), 'island')} without a route to the other streets:")
+    for latitude, longitude in built.islands[:LISTED]:
+        typer.echo(f"  at {latitude:.5f}, {longitude:.5f}")
+    if len(built.islands) > LISTED:
+        typer.echo(f"  and {len(built.islands) - LISTED:,} more, which --json lists")
 
 
 # --- Commands
@@ -102,6 +90,7 @@ PriorTrips = Annotated[
 HeldOut = Annotated[
     float, typer.Option(min=0.05, max=0.9, help="Share of the trips to test on; they are the latest ones.")
 ]
+PROFILES = {profile.name.lower(): profile for profile in Profile}
 # The smallest number of trips for a useful model.
 FEWEST_TRIPS = 20
 # Travelled distance divided by straight-line distance, as is usual in cities.
@@ -125,7 +114,7 @@ def fit(
     """
     with _reading(log) as (trips, policy):
         straight = fitted_straight_line(trips, _circuity(policy))
-        loaded = networks(settings.roads_path)
+        loaded = _networks(settings)
         rows = _evaluated(trips, policy, resolution, prior_trips, 0.25, loaded)
         factors = {name: list(fitted_hours(network, trips).speed_factors) for name, network in loaded.items()}
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
@@ -159,7 +148,7 @@ def evaluate(
     measured time.
     """
     with _reading(log) as (trips, policy):
-        rows = _evaluated(trips, policy, resolution, prior_trips, held_out, networks(settings.roads_path))
+        rows = _evaluated(trips, policy, resolution, prior_trips, held_out, _networks(settings))
     if as_json:
         print(json.dumps({"trips": len(trips), "held_out": rows}))
     else:
@@ -170,25 +159,44 @@ def evaluate(
 def roads(
     extract: Annotated[Path, typer.Argument(help="OpenStreetMap extract: .osm.pbf, .osm.bz2, .osm.gz or .osm.")],
     out: Annotated[
-        Path, typer.Option(help="Path of the network to write. Its last part is the name to use in policies.")
-    ],
-    profile: Annotated[str, typer.Option(help=f"Means of travel: {', '.join(PROFILES)}.")] = "car",
+        Path | None,
+        typer.Option(
+            help="Path of the network to write, without an ending. It replaces an earlier one.",
+            show_default="the extract's path without its endings",
+        ),
+    ] = None,
+    profile: Annotated[
+        list[str] | None,
+        typer.Option(help=f"Means of travel: {', '.join(PROFILES)}. Repeat it for several.", show_default="all"),
+    ] = None,
     as_json: options.Json = False,
 ) -> None:
     """Prepare a road network for the option --roads of `gig serve`, `gig replay` and `gig travel`.
 
-    A policy uses it with [travel.roads] and network = "NAME". The command names the islands: streets from which no
-    route leads to the others and back. Requires the extra gig-dispatch[roads].
+    The command installs OSRM if it is missing, and needs a few minutes for each profile of a large city. It names the
+    islands: streets from which no route leads to the others. Requires the extra gig-dispatch[roads].
     """
-    if profile not in PROFILES:
-        fail(f"--profile must be one of {', '.join(PROFILES)}, not {profile!r}", USAGE)
-    with reported(), Console(stderr=True).status("Preparing") as status:
-        built = prepare(extract, out, profile, status.update)
+    chosen, out = sorted(set(map(profile_named, profile or PROFILES))), out or network_beside(extract)
+    with reported(), progress_bar("Preparing") as progress:
+        built = prepare(extract, out, chosen, progress)
     if as_json:
-        print(json.dumps({"network": out.name, "profile": profile} | summary_of(built)))
+        print(json.dumps({"network": out.name, "path": str(out), "profile": min(built).name.lower()} | _summary(built)))
         return
-    print_summary(built)
-    typer.echo(f"Road network {out.name!r} is ready. To use it, run: gig serve --roads {out}")
+    for each in chosen:
+        _print_profile(each.name.lower(), built.get(each))
+    typer.echo(f"Road network {out.name!r} is ready. To use it, run: gig serve --roads {shlex.quote(str(out))}")
+
+
+def profile_named(name: str) -> Profile:
+    """Return the profile that --profile names, or end the command."""
+    if name not in PROFILES:
+        fail(f"--profile must be one of {', '.join(PROFILES)}, not {name!r}", USAGE)
+    return PROFILES[name]
+
+
+def _networks(settings: Settings) -> dict[str, TravelTime]:
+    """Return the network that --roads names, by its name."""
+    return {} if settings.roads_path is None else {settings.roads_path.name: open_roads(settings.roads_path)}
 
 
 @contextmanager

@@ -9,7 +9,7 @@ import typer
 from dispatcher.core.errors import PolicyError
 from dispatcher.log.backup import BackupError
 from dispatcher.log.files import LogFileError
-from geo.travel.roads import RoadsError
+from geo.travel.roads.files import RoadsError
 from services.cli.failures import FAILED, INTERRUPTED, USAGE, reported
 from services.cli.main import missing_extra_reported
 from services.edge.auth.keys import KeysError

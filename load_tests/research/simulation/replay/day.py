@@ -11,7 +11,7 @@ import pyarrow.compute as pc
 
 from dispatcher.core.times import SECOND
 from geo.travel.models import TravelTime
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from geo.units import Ints
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -90,7 +90,7 @@ class Day:
         return van if van in self.roster.vehicles else types_pb.VEHICLE_TYPE_CAR
 
 
-def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: Roads | None = None) -> Day:
+def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: RoadTable | None = None) -> Day:
     """Return the day that a trace describes. Raises TraceError if it has no requests or is longer than LONGEST_DAYS.
 
     Uses the trace's recorded shifts. If it has none, shifts come from the behaviour's model.

@@ -11,7 +11,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration
 from dispatcher.policy import checked
 from geo.travel.models import Planar, StraightLine, TravelTime
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.behaviour.settings import Behaviour
@@ -92,7 +92,7 @@ def prepare_scenario(
     *,
     own_travel: bool = False,
     zones: str = "",
-    roads: Roads | None = None,
+    roads: RoadTable | None = None,
 ) -> Scenario:
     """Return the scenario of a trace. ``own_travel``: the policy keeps its own travel model.
 

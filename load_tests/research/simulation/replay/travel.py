@@ -14,7 +14,7 @@ from dispatcher.core.times import SECOND
 from geo.travel.evaluation import Trips, without_implausible
 from geo.travel.learned import HourlyTravel, fitted_hours
 from geo.travel.models import EARTH_RADIUS_M, Planar, StraightLine, TravelTime, great_circle_m
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from geo.travel.trip_times import HOURS
 from geo.travel.trips import LONGEST_M, SHORTEST_M, interquartile_ratio, plausible
 from geo.units import Bools, Floats, Ints
@@ -117,7 +117,7 @@ def _speed(driven: Floats, seconds: Floats, rows: Bools, general: float) -> floa
 
 # --- On a road network
 
-# Speed factors are learned from at most this many trips, because each trip can need a shortest-path search.
+# Speed factors are learned from at most this many trips.
 MOST_TRIPS = 5_000
 # A place is outside the network if the nearest street is farther away than this (m).
 OUTSIDE_M = 1_000.0
@@ -131,7 +131,7 @@ class OnRoads:
     send a courier on such a leg, and the courier must still arrive.
     """
 
-    roads: Roads
+    roads: RoadTable
     hourly: HourlyTravel
     without_route: TravelTime
     half_pickup_service_s: float = 0.0
@@ -159,13 +159,13 @@ class OnRoads:
         return self.hourly.radius(seconds, at_s)
 
 
-def on_roads(trace: Trace, roads: Roads) -> OnRoads:
+def on_roads(trace: Trace, roads: RoadTable) -> OnRoads:
     """Return the travel times of a trace on a network."""
     trips = trips_inside(direct_requests(trace), roads, MOST_TRIPS)
     return OnRoads(roads, fitted_hours(roads, trips), travel_of(trace))
 
 
-def coverage_warnings(trace: Trace, roads: Roads) -> Iterator[str]:
+def coverage_warnings(trace: Trace, roads: RoadTable) -> Iterator[str]:
     """Yield a warning if requests lie outside the network. Raises TraceError if most do, or if the trace is planar."""
     name = trace.metadata.name
     if trace.metadata.plane is not None:
@@ -182,7 +182,7 @@ def coverage_warnings(trace: Trace, roads: Roads) -> Iterator[str]:
         yield f"{text}. Their routes begin or end at the nearest street, so they are too short."
 
 
-def trips_inside(table: pa.Table, roads: Roads, most: int) -> Trips:
+def trips_inside(table: pa.Table, roads: RoadTable, most: int) -> Trips:
     """Return up to ``most`` plausible trips inside the network, spread evenly over a table of requests."""
     left, over = utc_us(table["recorded_pickup_time"]), utc_us(table["recorded_dropoff_time"])
     timed = np.flatnonzero((left != MISSING_US) & (over != MISSING_US))
@@ -194,7 +194,7 @@ def trips_inside(table: pa.Table, roads: Roads, most: int) -> Trips:
     return without_implausible(trips.select(_is_inside(places, roads)))
 
 
-def _is_inside(places: Floats, roads: Roads) -> Bools:
+def _is_inside(places: Floats, roads: RoadTable) -> Bools:
     """Return whether both ends of trips (n, 4) lie near streets."""
     ends = places.reshape(-1, 2)
-    return np.asarray((roads.metres_to_street(ends[:, 0], ends[:, 1]) <= OUTSIDE_M).reshape(-1, 2).all(axis=1))
+    return np.asarray((roads.street_distances_m(ends[:, 0], ends[:, 1]) <= OUTSIDE_M).reshape(-1, 2).all(axis=1))

@@ -9,7 +9,7 @@ import pyarrow as pa
 
 from geo.travel.evaluation import predicted_s
 from geo.travel.learned import fitted_hours
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from geo.travel.trips import plausible
 from geo.units import Floats
 from load_tests.research.simulation.replay.travel import (
@@ -24,7 +24,7 @@ from load_tests.research.traces.reading import Trace
 
 # One in this many trips is held out for testing.
 HELD_OUT = 5
-# On roads, at most this many trips are fitted and this many are tested, because each can need a shortest-path search.
+# On roads, at most this many trips are fitted and this many are tested.
 MOST_TRIPS = 2_000
 
 
@@ -55,7 +55,7 @@ class TravelError:
         )
 
 
-def travel_error(trace: Trace, roads: Roads | None = None) -> TravelError | None:
+def travel_error(trace: Trace, roads: RoadTable | None = None) -> TravelError | None:
     """Return the error on a trace's trips; None on a plane or with too few recorded trips."""
     if trace.metadata.plane is not None:
         return None
@@ -74,7 +74,7 @@ def held_out_error(trips: RecordedTrips) -> TravelError | None:
     return _error(trips.straight_m[tested] * model.circuity / speeds, trips.seconds[tested], on_roads=False)
 
 
-def _error_on_roads(requests: pa.Table, roads: Roads) -> TravelError | None:
+def _error_on_roads(requests: pa.Table, roads: RoadTable) -> TravelError | None:
     """Return the error on the same held-out trips, without those outside the network or without a route."""
     held = np.arange(requests.num_rows) % HELD_OUT == 0
     tested, others = (trips_inside(requests.filter(rows), roads, MOST_TRIPS) for rows in (held, ~held))

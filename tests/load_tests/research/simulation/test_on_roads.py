@@ -16,7 +16,7 @@ from dispatcher import policy as policies
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.files import read_log
 from dispatcher.market import Market, queries
-from geo.travel.roads import Roads
+from geo.travel.roads.table import RoadTable
 from load_tests.research.experiments.design import Experiment, Variant, planned_runs
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario
@@ -35,7 +35,7 @@ CORNER = (49.96, 7.94)
 
 
 @pytest.fixture(scope="module")
-def roads(tmp_path_factory) -> Roads:
+def roads(tmp_path_factory) -> RoadTable:
     return StreetMap(CORNER).grid(16, step=3).prepared(tmp_path_factory.mktemp("roads"))
 
 
@@ -46,8 +46,8 @@ def folder(tmp_path_factory) -> Path:
     return path
 
 
-def replay(folder: Path, out: Path, roads: str):
-    options = ["--roads", roads, "--behaviour", "fixed", "--processes", "1", "--logs", "--json"]
+def replay(folder: Path, out: Path, roads: Path):
+    options = ["--roads", str(roads), "--behaviour", "fixed", "--processes", "1", "--logs", "--json"]
     return CliRunner().invoke(app(), ["replay", str(folder), "--out", str(out), *options])
 
 
@@ -55,7 +55,7 @@ def test_estimates_and_driving_follow_the_streets(folder, roads, tmp_path) -> No
     outcome = replay(folder, tmp_path, roads.path)
     assert outcome.exit_code == 0, outcome.output
     assert json.loads(outcome.stdout)["refused"] == {}
-    market = Market.new({roads.name: roads})
+    market = Market.new()
     completed = []
     for event in read_log(next(tmp_path.glob("cells/*/*/events.log.gz"))):
         market.apply([event])
@@ -69,7 +69,7 @@ def test_estimates_and_driving_follow_the_streets(folder, roads, tmp_path) -> No
         assert (micros(job.end_time) - micros(job.pickup_time)) / SECOND == pytest.approx(seconds, abs=0.01)
 
 
-def at_half_speed(day: Trace, roads: Roads) -> Trace:
+def at_half_speed(day: Trace, roads: RoadTable) -> Trace:
     """Return the day with recorded trips that take twice as long as on the network."""
     requests = day.requests
     left = utc_us(requests["request_time"])
@@ -99,7 +99,7 @@ def test_the_travel_error_is_that_of_the_model_in_use(roads) -> None:
 
 def test_a_calibration_drives_on_the_roads(roads, tmp_path) -> None:
     write_day(at_half_speed(DAY, roads), tmp_path / "day")
-    options = ["--out", str(tmp_path / "out"), "--roads", roads.path, "--behaviour", "fixed", "--processes", "1"]
+    options = ["--out", str(tmp_path / "out"), "--roads", str(roads.path), "--behaviour", "fixed", "--processes", "1"]
     outcome = CliRunner().invoke(app(), ["calibrate", str(tmp_path / "day"), *options])
     assert outcome.exit_code == 0, outcome.output
     assert "the road network city" in (tmp_path / "out/calibration.html").read_text("utf-8")
@@ -110,7 +110,7 @@ def test_a_replay_ends_although_a_river_divides_the_city(tmp_path, name, own_tra
     streets = StreetMap(CORNER)
     for column in (19, 24):
         streets.way((0, column), (45, column))
-    roads = streets.prepared(tmp_path)
+    roads = streets.prepared(tmp_path, river=20)
     assert isfinite(on_roads(DAY, roads).leg(*streets.place(0, 19), *streets.place(0, 24), 0.0)[1])
     policy, behaviour = policies.load(name), settings.load("lively")
     record, done = replay_day(prepare_scenario(DAY, policy, behaviour, 1, own_travel=own_travel, roads=roads))
