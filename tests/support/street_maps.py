@@ -97,4 +97,4 @@ class StreetMap:
 
 
 def _tags(tags: dict[str, str]) -> str:
-    return "".join(f'<tag k="{key.replace("__", ":")}" v={quoteattr(value)}/>' for key, value in tags.items())
+    return "".join(f'<tag k="{key.replace("__", ":")}" v={quoteattr(value)}/>' for key, value in tags.items() if value)
