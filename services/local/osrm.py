@@ -137,18 +137,20 @@ def graph_of(folder: Path, profile: Profile) -> Path:
     return folder / f"{profile.name.lower()}.osrm"
 
 
-def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile) -> bool:
+def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile, ways: int) -> bool:
     """Write OSRM's files of a profile into a folder, and return whether it has any street. Raises RoadsError.
 
-    ``extract``: an .osm.pbf file. The files are for multi-level Dijkstra, because contraction hierarchies take far
-    longer to prepare for a grid of streets.
+    ``extract``: an .osm.pbf file with about this many ``ways``. The files are for multi-level Dijkstra, because
+    contraction hierarchies take far longer to prepare for a grid of streets.
     """
     graph = graph_of(folder, profile)
     link = graph.with_suffix(".osm.pbf")  # OSRM names its files after the extract
     link.symlink_to(extract.absolute())
     environment = {"GIG_OSRM_PROFILES": str(osrm.profiles), "GIG_OSRM_PROFILE": profile.name.lower()}
+    # OSRM moves places off the parts that are cut off and smaller than this. A small map must have one that is larger.
+    options = ["--profile", str(PROFILE), "--small-component-size", str(min(1000, ways // 10))]
     try:
-        _run("osrm-extract", [osrm.programs / "osrm-extract", "--profile", PROFILE, link.absolute()], environment)
+        _run("osrm-extract", [osrm.programs / "osrm-extract", *options, link.absolute()], environment)
     except RoadsError as error:
         if re.search("no edges remaining|no snappable edges", str(error)):
             return False
