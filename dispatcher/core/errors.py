@@ -7,6 +7,7 @@ from typing import Any, Self
 
 from dispatcher.core.complete import subclasses_in
 from dispatcher.core.formatting import shortened
+from gig.v1.types_pb2 import Place
 
 
 class DispatchError(Exception):
@@ -45,6 +46,21 @@ class ZonesInvalid(InvalidField):
     def __init__(self, violations: Sequence[str]) -> None:
         super().__init__("geojson", "; ".join(violations), "ZONES_INVALID")
         self.violations = tuple(violations)
+
+
+class UnclearAddress(InvalidField):
+    """An address in a request has no clear match. ``candidates``: the places that it may mean, the best first."""
+
+    candidates: tuple[Place, ...] = ()
+
+    def __init__(self, field: str, candidates: Sequence[Place]) -> None:
+        if candidates:
+            listed = "; ".join(place.label for place in candidates)
+            text = f"has no clear match: write it in full, or send the position of one of these: {listed}"
+            super().__init__(field, text, "ADDRESS_UNCLEAR")
+        else:
+            super().__init__(field, "matches no address: check its spelling, or send a position", "ADDRESS_NOT_FOUND")
+        self.candidates = tuple(candidates)
 
 
 class NotFound(DispatchError):

@@ -36,6 +36,19 @@ def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
             yield from contained(getattr(record, name), kind)
 
 
+def contained_at(record: Any, kind: type[Record], prefix: str = "") -> Iterator[tuple[str, Record]]:
+    """Yield the messages of one type below a message, each after its path, such as ``spec.stops[0].place``."""
+    for name, is_repeated in _fields_towards(descriptor_of(record), descriptor_of(kind).full_name):
+        value = getattr(record, name)
+        elements = enumerate(value) if is_repeated else [(None, value)] if record.HasField(name) else []
+        for index, element in elements:
+            path = f"{prefix}{name}" if index is None else f"{prefix}{name}[{index}]"
+            if isinstance(element, kind):
+                yield path, element
+            else:
+                yield from contained_at(element, kind, f"{path}.")
+
+
 @cache
 def _fields_towards(descriptor: Descriptor, kind: str) -> tuple[tuple[str, bool], ...]:
     """Return the fields whose messages are or contain a type: (name, whether the field is repeated)."""

@@ -36,6 +36,7 @@ class Call(Generic[M]):
     arrived. ``seconds_left``: wall seconds until the caller's deadline, None if there is none. ``market``: the market
     that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or empty. ``slot``: the
     call's concurrency slot at the edge, None for streams. ``language``: the code of the caller's preferred language.
+    ``has_addresses``: whether the worker must search a place of the request; only the edge sets it.
 
     The worker calls ``report`` for people whose data a response contains without their id. ``accesses`` then returns
     the people to record on the log before the response is sent.
@@ -50,6 +51,7 @@ class Call(Generic[M]):
     traceparent: str = ""
     slot: ConcurrencySlot | None = None
     language: str = ENGLISH.code
+    has_addresses: bool = False
     _subjects: list[str] = field(default_factory=list)
     _responded: bool = False
     # People who need no record: the caller, and those whom an earlier response recorded.

@@ -17,6 +17,7 @@ from google.rpc import error_details_pb2, status_pb2
 from dispatcher.core import errors
 from dispatcher.core.complete import complete
 from dispatcher.log.sql import DATABASE_ERRORS
+from gig.v1.job_service_pb2 import AddressCandidates
 from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
@@ -38,6 +39,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
     {
         errors.InvalidField: grpc.StatusCode.INVALID_ARGUMENT,
         errors.ZonesInvalid: grpc.StatusCode.INVALID_ARGUMENT,
+        errors.UnclearAddress: grpc.StatusCode.INVALID_ARGUMENT,
         errors.PolicyError: grpc.StatusCode.INVALID_ARGUMENT,
         errors.NotFound: grpc.StatusCode.NOT_FOUND,
         errors.WrongState: grpc.StatusCode.FAILED_PRECONDITION,
@@ -83,6 +85,8 @@ def status_of(error: errors.DispatchError) -> status_pb2.Status:
     details: list[Message] = [error_details_pb2.ErrorInfo(reason=error.reason, domain=DOMAIN, metadata=metadata)]
     if isinstance(error, errors.InvalidField):
         details.append(_bad_request([(error.field, error.description)]))
+    if isinstance(error, errors.UnclearAddress):
+        details.append(AddressCandidates(field=error.field, places=error.candidates))
     if isinstance(error, errors.MarketUnavailable):
         details.append(retry_after(RETRY_AFTER_S))
     if isinstance(error, errors.Exhausted | errors.TakenOver):

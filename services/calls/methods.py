@@ -58,6 +58,9 @@ class Method:
 
 _WORKERS = (COURIER, REVIEWER)
 _JUDGED = (CLIENT, COURIER)
+_ADDRESSES = anybody("addresses on the map", CLIENT, COURIER, VENDOR, OPERATOR, about=About.NOBODY)
+# The extra cost and the bulkhead of a search. They also apply to each address in a request of another method.
+SEARCH_COST, SEARCHES = 4, "searches"
 
 _ROWS = (
     # The extra cost stops clients from tracking a courier with many of these calls.
@@ -99,6 +102,8 @@ _ROWS = (
         looked_up("a photo or signature of a delivery", CLIENT, COURIER, all=(OPERATOR,)),
         bulkhead="reads",
     ),
+    Method("JobService/SearchAddresses", _ADDRESSES, extra_cost=SEARCH_COST, bulkhead=SEARCHES),
+    Method("JobService/ReverseGeocode", _ADDRESSES, extra_cost=SEARCH_COST, bulkhead=SEARCHES),
     Method("CourierService/Connect", own("a courier's offers, plan and positions", "courier_id", COURIER)),
     Method(
         "CourierService/WatchOffers",

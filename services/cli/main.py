@@ -161,6 +161,7 @@ COMMANDS = {
     "attention": ("services.cli.operate.attention:attention", "List what needs an operator's attention."),
     "forecast": ("services.cli.operate.forecast:forecast", "Forecast a week's jobs, and the couriers they need."),
     "limits": ("services.cli.operate.limits:limits_app", "Show, raise or reset the limits of a client."),
+    "address": ("services.cli.operate.addresses:address_app", "Search addresses, and name positions."),
     "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
     "travel": ("services.cli.data.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
     "zones": ("services.cli.operate.zones:zones_app", "Check zone documents, and pause new jobs in a zone."),
@@ -172,7 +173,7 @@ PANELS = {
     "Run a cluster": ("edge", "worker", "cluster", "nats"),
     "Operate a market": (
         *("attention", "job", "courier", "account", "limits", "review"),
-        *("forecast", "policy", "zones", "travel", "ledger"),
+        *("forecast", "policy", "zones", "address", "travel", "ledger"),
     ),
     "Build apps": ("token", "contract", "webhooks", "feed"),
     "Analyse a market or a platform": ("measures", "tables", "worker-data"),

@@ -13,7 +13,7 @@ Example::
 
 from gig.v1.courier_service_pb2 import ConfirmationRequest, Courier, Notice, OfferClosed, ReservationOffer, Welcome
 from gig.v1.job_pb2 import Job, JobChange, JobSpec, JobState
-from gig.v1.job_service_pb2 import Quote
+from gig.v1.job_service_pb2 import Address, Quote
 from gig.v1.offer_pb2 import Offer
 from gig.v1.series_pb2 import JobSeries, Recurrence
 from services.client.blocking import CourierClient, OperatorClient, RiderClient
@@ -37,6 +37,7 @@ from services.client.rider import AsyncRiderClient
 from services.client.server import Server
 
 __all__ = [
+    "Address",
     "AsyncCourierClient",
     "AsyncOperatorClient",
     "AsyncRiderClient",

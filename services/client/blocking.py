@@ -133,6 +133,8 @@ class _Client(BlockingClient[C_co]):
     policy = blocking(AsyncClient.policy)
     time_zone = blocking(AsyncClient.time_zone)
     zones = blocking(AsyncClient.zones)
+    search_addresses = blocking(AsyncClient.search_addresses)
+    reverse_geocode = blocking(AsyncClient.reverse_geocode)
     explain = blocking(AsyncClient.explain)
 
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import grpc
 from google.rpc import error_details_pb2, status_pb2
+
+from gig.v1.job_service_pb2 import AddressCandidates
+from gig.v1.types_pb2 import Place
 
 # The metadata that holds a google.rpc.Status.
 _DETAILS_KEY = "grpc-status-details-bin"
@@ -19,6 +22,7 @@ class CallError(Exception):
     ``code``: the status code of gRPC. ``message``: what is wrong, for people. ``reason``: a stable name of the cause,
     such as TOO_MANY_CALLS; empty if the server sent none. ``fields``: a request's violations by field. ``retry_s``:
     seconds after which the call can succeed; None if the server names no time. ``method``: for example PlaceJob.
+    ``candidates``: for ADDRESS_UNCLEAR, the places that the address in ``fields`` may mean.
 
     These classes are enough for most apps::
 
@@ -51,11 +55,12 @@ class CallError(Exception):
         fields: Mapping[str, str] | None = None,
         retry_s: float | None = None,
         method: str = "",
+        candidates: Sequence[Place] = (),
     ) -> None:
         super().__init__(message)
         self.code, self.message, self.reason, self.method = code, message, reason, method
         self.fields: Mapping[str, str] = fields or {}
-        self.retry_s = retry_s
+        self.retry_s, self.candidates = retry_s, list(candidates)
 
 
 class InvalidRequest(CallError):
@@ -130,10 +135,11 @@ def error_of_status(status: status_pb2.Status, method: str = "") -> CallError:
     """Return the error that a google.rpc.Status describes."""
     code = _CODES.get(status.code, grpc.StatusCode.UNKNOWN)
     info, retry, request = error_details_pb2.ErrorInfo(), error_details_pb2.RetryInfo(), error_details_pb2.BadRequest()
-    retry_s = None
+    addresses, retry_s = AddressCandidates(), None
     for detail in status.details:
         detail.Unpack(info)
         detail.Unpack(request)
+        detail.Unpack(addresses)
         if detail.Unpack(retry):
             retry_s = retry.retry_delay.ToMicroseconds() / 1e6
     return _CLASSES.get(code, CallError)(
@@ -143,4 +149,5 @@ def error_of_status(status: status_pb2.Status, method: str = "") -> CallError:
         fields={violation.field: violation.description for violation in request.field_violations},
         retry_s=retry_s,
         method=method,
+        candidates=addresses.places,
     )

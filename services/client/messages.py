@@ -31,7 +31,8 @@ AnyJob: TypeAlias = str | WithJobId
 AnyDecision: TypeAlias = str | WithDecisionId
 # Latitude and longitude in degrees.
 AnyPosition: TypeAlias = tuple[float, float] | Position
-AnyPlace: TypeAlias = AnyPosition | Place
+# A text is an address, which the server looks up.
+AnyPlace: TypeAlias = AnyPosition | Place | str
 # 2000-01-01 in Unix seconds. A device clock that shows an earlier time has not been set.
 _FIRST_TIME_S = 946_684_800
 
@@ -72,6 +73,7 @@ def ride(
 ) -> JobSpec:
     """Return the description of a ride, which you can change before you use it.
 
+    Each place is a position, a ``place`` or an address as text.
     ``stops``: up to eight stops between pickup and drop-off, in order. ``pickup_after``: the earliest pickup; None for
     now. ``dropoff_before``: the latest arrival that the client wants. Each time needs a time zone.
     ``hard_dropoff_window``: let the job expire rather than offer it to a courier who would be late.
@@ -98,7 +100,9 @@ def delivery(
 
 
 def place_at(at: AnyPlace) -> Place:
-    """Return a place, which may have no name."""
+    """Return a place, which may have no name, or only an address."""
+    if isinstance(at, str):
+        return Place(address=at)
     return at if isinstance(at, Place) else Place(position=position(at))
 
 

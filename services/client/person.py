@@ -9,13 +9,23 @@ from typing import ClassVar, Self
 from zoneinfo import ZoneInfo
 
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.client.connection import Connection
 from services.client.errors import CallError
-from services.client.messages import AnyDecision, AnyJob, decision_id_of, job_id_of, new_request_id, timestamp
+from services.client.messages import (
+    AnyDecision,
+    AnyJob,
+    AnyPosition,
+    decision_id_of,
+    job_id_of,
+    new_request_id,
+    position,
+    timestamp,
+)
 from services.client.server import Server, Token
 
 
@@ -39,6 +49,24 @@ class AsyncClient:
         """Return the market's zones as GeoJSON."""
         request = oversight_pb.GetZonesRequest()
         return (await self._connection.call(self._connection.oversight.GetZones, request)).geojson
+
+    async def search_addresses(
+        self, text: str, near: AnyPosition | None = None, limit: int = 5
+    ) -> list[job_service_pb.Address]:
+        """Return up to ``limit`` addresses and places for what somebody has typed so far, the best first.
+
+        ``near``: prefer results near this position. Use the ``place`` of a result in an order.
+        """
+        request = job_service_pb.SearchAddressesRequest(
+            text=text, near=None if near is None else position(near), limit=limit
+        )
+        return list((await self._connection.call(self._connection.jobs.SearchAddresses, request)).addresses)
+
+    async def reverse_geocode(self, at: AnyPosition) -> job_service_pb.Address | None:
+        """Return the house, place or street at a position, or None if none is near."""
+        request = job_service_pb.ReverseGeocodeRequest(position=position(at))
+        response = await self._connection.call(self._connection.jobs.ReverseGeocode, request)
+        return response.address if response.HasField("address") else None
 
     async def explain(self, decision: AnyDecision) -> pb.Decision:
         """Return a decision with its inputs, its alternatives, its rule, and a sentence that explains it."""

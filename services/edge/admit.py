@@ -14,14 +14,16 @@ from google.protobuf.message import DecodeError, Message
 from google.rpc import status_pb2
 
 from dispatcher.core.errors import InvalidField, NoCaller, NotAllowed
+from dispatcher.core.messages import contained_at
 from dispatcher.core.validation import names_value_of_column, violations_of
 from dispatcher.explain.languages import ENGLISH, preferred_code
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1.types_pb2 import Place
 from services.calls import errors
 from services.calls.call import Call
 from services.calls.caller import AUTHORIZATION, MARKET, ROLES, Caller
 from services.calls.contract import MAX_BATCH
-from services.calls.methods import Method
+from services.calls.methods import SEARCH_COST, Method
 from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
@@ -107,7 +109,9 @@ class AdmissionControl:
         request, body = read(method.request_class, data)
         _check_valid(request)
         _check_subject(method, caller, request)
-        limits.charge_calls(caller, method.extra_cost + getattr(request, "page_size", 0) // ITEMS_PER_CALL)
+        searches = _count_addresses(request)
+        pages = getattr(request, "page_size", 0) // ITEMS_PER_CALL
+        limits.charge_calls(caller, method.extra_cost + pages + searches * SEARCH_COST)
         if method.reports_positions:
             limits.charge_positions(caller.person_id, position_count(request.locations))
         return Call(
@@ -119,6 +123,7 @@ class AdmissionControl:
             origin.market,
             origin.traceparent,
             language=origin.language,
+            has_addresses=searches > 0,
         )
 
     def admit_stream(self, method: Method, caller: Caller) -> None:
@@ -151,6 +156,17 @@ def _check_subject(method: Method, caller: Caller, request: Message) -> None:
     field_name = None if caller.role in rule.all else rule.own.get(caller.role)
     if field_name is not None and getattr(request, field_name) != caller.person_id:
         raise NotAllowed("NOT_YOURS", f"{field_name} must be your own id", method=method.path)
+
+
+def _count_addresses(request: Message) -> int:
+    """Return the number of places that have an address instead of a position. Raise InvalidRequest for neither."""
+    places = [(path, place) for path, place in contained_at(request, Place) if not place.HasField("position")]
+    missing = [
+        (f"{path}.position", "is required, unless address is set") for path, place in places if not place.address
+    ]
+    if missing:
+        raise InvalidRequest(errors.invalid(missing))
+    return len(places)
 
 
 def read_binary(message_class: type[M], data: bytes) -> tuple[M, bytes]:

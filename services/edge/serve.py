@@ -13,7 +13,7 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 from dispatcher.core.errors import Exhausted
 from services.calls import errors
 from services.calls.caller import Caller
-from services.calls.methods import Method
+from services.calls.methods import SEARCHES, Method
 from services.calls.worker import MarketCalls
 from services.edge.admit import AdmissionControl, Origin, Reader, read_binary
 from services.edge.auth.tokens import until_token_expires
@@ -39,12 +39,13 @@ class ContractMethod:
         """Return the response. Arguments as for AdmissionControl.admit. Raises FailedCall or any DispatchError."""
         method = self._method
         call = self._admission.admit(method, caller, origin, data, seconds_left, read)
-        if method.bulkhead is None:
+        bulkhead = method.bulkhead or (SEARCHES if call.has_addresses else None)
+        if bulkhead is None:
             with self._limits.in_flight(method) as call.slot:
                 return await self._worker.respond(call)
         async with (
             respond_before_deadline(seconds_left),
-            self._limits.bulkhead_slot(method.bulkhead, caller) as call.slot,
+            self._limits.bulkhead_slot(bulkhead, caller) as call.slot,
         ):
             return await self._worker.respond(call)
 

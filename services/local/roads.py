@@ -52,6 +52,7 @@ def prepare(
     """
     if find_spec("osmium") is None or find_spec("mapbox_vector_tile") is None:
         raise RoadsError(MISSING)
+    from services.addresses.extract import write_addresses
     from services.local.osm_extract import copy_extract, read_streets
     from services.local.street_tiles import write_street_tiles
 
@@ -71,6 +72,8 @@ def prepare(
             raise RoadsError(f"{extract}: {error}") from error
         progress(TABLES_END, "Drawing the map")
         write_street_tiles(streets, street_tiles_of(draft))
+        progress(0.95, "Collecting the addresses")
+        write_addresses(copy, draft)
     return built
 
 

@@ -11,7 +11,7 @@ from pydantic import BaseModel, ConfigDict, ValidationError, create_model
 from services.runtime.settings import MARKET, PATTERNS, Settings, SettingsError, read_toml, reason_of
 
 # The settings that the table of a market may contain.
-OWN = ("policy", "zones", "roads", "router", "time_zone")
+OWN = ("policy", "zones", "roads", "router", "time_zone", "geocoder")
 _FIELDS: dict[str, Any] = {name: (Settings.model_fields[name].annotation, Settings.model_fields[name]) for name in OWN}
 _Table: type[BaseModel] = create_model("_Table", __config__=ConfigDict(extra="forbid"), **_FIELDS)
 

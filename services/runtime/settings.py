@@ -29,6 +29,7 @@ from pydantic import (
 from pydantic.fields import FieldInfo
 from pydantic_core import ErrorDetails, PydanticCustomError
 from pydantic_settings import BaseSettings, EnvSettingsSource, InitSettingsSource, SettingsConfigDict
+from yarl import URL
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.time_zones import time_zone
@@ -72,11 +73,13 @@ MARKET = r"^[A-Za-z0-9._-]{1,64}$"
 # Names of processes are parts of NATS subjects, which dots and spaces would divide.
 NAME = r"^[A-Za-z0-9_-]{1,64}$"
 HTTP_URL = r"^(https?://[^/\s?#]+[^\s?#]*)?$"
+GEOCODER = r"^((photon|nominatim|pelias)\+https?://[^/\s?#]+[^\s#]*)?$"
 PATTERNS = {
     ADDRESS: "must be host:port, for example 127.0.0.1:50051 or [::1]:50051",
     MARKET: "must be 1 to 64 letters, digits or ._-",
     NAME: "must be 1 to 64 letters, digits, _ or -",
     HTTP_URL: "must be a URL that begins with http:// or https://",
+    GEOCODER: "must be a URL after photon+, nominatim+ or pelias+, for example photon+http://localhost:2322",
 }
 MAX_PORT = 65_535
 
@@ -104,6 +107,15 @@ def _check_database_url(url: str) -> str:
             "write other characters than letters and digits in the password as %XX",
         )
     return url
+
+
+def _check_geocoder(setting: str) -> str:
+    """Return the setting. Raises if its URL has an invalid host or port, and does not repeat its password."""
+    try:
+        URL(setting.partition("+")[2])
+    except ValueError:
+        raise PydanticCustomError("geocoder", PATTERNS[GEOCODER]) from None
+    return setting
 
 
 def _check_time_zone(name: str) -> str:
@@ -223,8 +235,8 @@ class Settings(BaseSettings):
     markets: Path | None = Field(
         None,
         description="TOML file with a table for each market to serve, named by its id. A table may set policy, zones, "
-        "roads and router for its market; the other settings apply to all. With market, only these markets of the "
-        "file are served.",
+        "roads, router and geocoder for its market; the other settings apply to all. With market, only these markets "
+        "of the file are served.",
     )
     policy: str = Field(
         "plain",
@@ -251,6 +263,11 @@ class Settings(BaseSettings):
         "",
         description="URL of an OSRM or Valhalla server to ask for routes if roads is a path. Without it, the server "
         "runs OSRM itself. In the URL of OSRM, {profile} stands for car, bicycle or foot.",
+    )
+    geocoder: Annotated[str, Field(pattern=GEOCODER), AfterValidator(_check_geocoder)] = Field(
+        "",
+        description="Server that looks up addresses: its URL after photon+, nominatim+ or pelias+, such as "
+        "photon+http://localhost:2322. Without it, the addresses come from the map that roads names.",
     )
     map_tiles: Path | None = Field(
         None,

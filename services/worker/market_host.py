@@ -8,6 +8,7 @@ import math
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 import asyncpg
 
@@ -71,12 +72,15 @@ class MarketConfig:
     """The configuration of a market. ``policy`` and ``zones_geojson`` apply only if its log is empty.
 
     ``table``: the travel times on its roads, if it has any.
+    ``addresses``: the file for the index of addresses. ``geocoder``: the setting that replaces the index.
     """
 
     market_id: str
     policy: policy_pb.Policy
     zones_geojson: str = ""
     table: RoadTimes | None = None
+    addresses: Path | None = None
+    geocoder: str = ""
 
 
 class MarketHost:

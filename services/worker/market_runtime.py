@@ -14,6 +14,8 @@ from google.protobuf.message import Message
 
 from dispatcher.core.complete import complete
 from gig.v1 import courier_service_pb2 as courier_pb
+from services.addresses.index import AddressIndex
+from services.addresses.ranking import Source
 from services.calls.call import Call
 from services.calls.contract import METHODS, SERVICES, path_of, python_name
 from services.calls.tracing import traced
@@ -27,6 +29,7 @@ from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.host.responses import Recipient, finish, record_accesses
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
+from services.worker.methods.addresses import Addresses
 from services.worker.methods.courier_service import CourierService
 from services.worker.methods.job_service import JobService
 from services.worker.methods.no_offers import NoOffers
@@ -71,11 +74,19 @@ _FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
 class MarketWorker:
     """Carries out the calls that the edge passes on."""
 
-    def __init__(self, host: MarketHost, no_offers: NoOffers, erasures: Erasures, zone_reader: ZoneReader) -> None:
+    def __init__(
+        self,
+        host: MarketHost,
+        no_offers: NoOffers,
+        erasures: Erasures,
+        zone_reader: ZoneReader,
+        address_source: Source | None,
+    ) -> None:
         self._host, self._served = host, host.served
         served = host.served
+        self._addresses = Addresses(served, address_source)
         services = (
-            JobService(served, host.watches, host.courier_views),
+            JobService(served, host.watches, host.courier_views, self._addresses),
             CourierService(served, self.connect),
             RatingService(served),
             PayService(served),
@@ -90,6 +101,7 @@ class MarketWorker:
 
     async def respond(self, call: Call[Any]) -> bytes:
         """Carry out a call with one response."""
+        await self._addresses.locate(call)
         return await self._finished(call, await self._methods[call.method](call))
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
@@ -118,7 +130,7 @@ class SharedParts:
 
     ``dsn``: URL of the database, for child processes. ``rerun_process``: computes rounds again to explain them.
     ``past_process``: computes markets at earlier moments.
-    ``snapshots``, ``retention``: the timers of these tasks.
+    ``snapshots``, ``retention``: the timers of these tasks. ``address_queries``: limits the queries of searches.
     """
 
     settings: Settings
@@ -132,6 +144,18 @@ class SharedParts:
     metrics: ServiceMetrics
     snapshots: TaskTimer
     retention: TaskTimer
+    address_queries: asyncio.Semaphore
+
+
+def _address_source(config: MarketConfig, shared: SharedParts) -> Source | None:
+    """Return the market's geocoder, or else the index of its road network, or None."""
+    if config.geocoder:
+        from services.addresses.geocoders import Geocoder  # geopy takes long to import
+
+        return Geocoder(config.geocoder)
+    if config.addresses is None or not config.addresses.is_file():
+        return None
+    return AddressIndex(config.addresses, config.market_id, shared.pool, shared.dsn, shared.address_queries)
 
 
 class MarketRuntime:
@@ -153,7 +177,8 @@ class MarketRuntime:
         snapshots = Snapshots(host.served, lambda: host.memory, host.snapshots, dsn)
         self._periodic_tasks = (shared.snapshots, snapshots), (shared.retention, Retention(host.served, dsn))
         no_offers = NoOffers(dsn, config.table, shared.rerun_process)
-        worker = MarketWorker(host, no_offers, self._erasures, shared.zone_reader)
+        self._addresses = _address_source(config, shared)
+        worker = MarketWorker(host, no_offers, self._erasures, shared.zone_reader, self._addresses)
         self.calls = traced(worker, "worker", config.market_id)
         self.pictures = MarketPictures(host.overview, PastPictures(dsn, shared.past_process))
         self.began_s = monotonic()
@@ -202,6 +227,8 @@ class MarketRuntime:
             await self.dispatch.drain()
             raise
         await self._erasures.start()
+        if isinstance(self._addresses, AddressIndex):
+            self.host.supervision.start(self._addresses.load())
         for timer, task in self._periodic_tasks:
             timer.add(task)
 

@@ -27,6 +27,7 @@ from geo.travel.roads.model import RoadTimes
 from geo.zones.documents import ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson
 from geo.zones.zone_set import Rule, ZoneSet
+from services.addresses import index as address_index
 from services.calls.bus import Directory, MarketEntry
 from services.local.roads import open_roads
 from services.runtime.logs import redacted_traceback
@@ -89,6 +90,7 @@ class Markets:
             metrics=self._metrics,
             snapshots=snapshots,
             retention=retention,
+            address_queries=asyncio.Semaphore(address_index.CONNECTIONS),
         )
         self._configs = configs
         self._runtimes: dict[str, MarketRuntime] = {}
@@ -298,7 +300,8 @@ def market_config(
     chosen = policy.servable(policy.load(settings.policy), settings.policy)
     chosen.time_zone = settings.time_zone or chosen.time_zone
     table = read_table(settings.roads_path) if settings.roads_path else None
-    return MarketConfig(settings.only_market, chosen, zones, table)
+    addresses = address_index.file_of(settings.roads_path) if settings.roads_path else None
+    return MarketConfig(settings.only_market, chosen, zones, table, addresses=addresses, geocoder=settings.geocoder)
 
 
 # --- Directory entries

@@ -21,6 +21,7 @@ APART = {
     "services/observe/grafana.py": {"grafana_foundation_sdk"},
     "services/observe/panels.py": {"grafana_foundation_sdk"},
     "services/local/osm_extract.py": {"osmium"},
+    "services/addresses/extract.py": {"osmium"},
     "services/local/street_tiles.py": {"mapbox_vector_tile"},
     "services/local/postgres_installation.py": {"rattler"},
     "services/calls/spans.py": {"opentelemetry"},

@@ -21,6 +21,7 @@ from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
+from services.addresses.ranking import Source
 from services.edge.admit import AdmissionControl
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile
@@ -94,6 +95,7 @@ async def hand_market(
     chosen: policy_pb.Policy,
     market_id: str = "",
     clock: HandClock | None = None,
+    addresses: Source | None = None,
 ) -> AsyncIterator[HandMarket]:
     """Serve a new market, or continue the one named ``market_id``. ``folder``: for the keys of tokens."""
     clock = clock or HandClock()
@@ -104,7 +106,7 @@ async def hand_market(
     limits = Limits(Quotas(calls_per_second=10_000, pings_per_second=100_000, capacity=10_000), registry)
     admission = AdmissionControl(Tokens(KeyFile(folder / JWKS_FILE), AUDIENCE, ""), limits)
     no_offers, zone_reader = NoOffers(postgres.dsn, None), ZoneReader()
-    worker = MarketWorker(host, no_offers, Erasures(host.erasure_parts, postgres.dsn), zone_reader)
+    worker = MarketWorker(host, no_offers, Erasures(host.erasure_parts, postgres.dsn), zone_reader, addresses)
     rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
     await host.start()
     await rpc.start()

@@ -63,6 +63,8 @@ NAMES_NO_ONE = complete(
             # Only in responses, never on the log.
             *("pickup_code", "dropoff_code", "code"),
             "media_type",
+            # Only in requests, never on the log.
+            "address",
         }
     ),
     {

@@ -27,6 +27,7 @@ from services.cli import options
 from services.cli.connection import ADDRESS, RunningServer, Target, Token
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
+from services.cli.operate.addresses import place_of
 from services.cli.operate.finding import sentences_about
 from services.cli.operate.interventions import Batch, for_jobs
 from services.cli.output import print_table
@@ -180,7 +181,9 @@ Agreed = Annotated[
 Accept = Annotated[
     list[str] | None, typer.Option(help="Constraint that the courier's plan may break, such as promise. Repeatable.")
 ]
-Place = Annotated[str, typer.Option(metavar="LATITUDE,LONGITUDE", help="The right place.", show_default=False)]
+Place = Annotated[
+    str, typer.Option(metavar="PLACE", help="The right place: LATITUDE,LONGITUDE, or an address.", show_default=False)
+]
 Number = Annotated[
     int, typer.Option(min=1, max=MOST_NUMBER, help="Which of the stops between pickup and drop-off --stop corrects.")
 ]
@@ -221,7 +224,9 @@ Evidence = Annotated[str, typer.Option(help="How you know that the courier has a
 Meeting = Annotated[
     str,
     typer.Option(
-        metavar="LATITUDE,LONGITUDE", help="Where the courier takes over.", show_default="where the present courier is"
+        metavar="PLACE",
+        help="Where the courier takes over: LATITUDE,LONGITUDE, or an address.",
+        show_default="where the present courier is",
     ),
 ]
 NobodyThere = Annotated[bool, typer.Option("--nobody-there", help="With --step failed: nobody was at the door.")]
@@ -269,7 +274,7 @@ def hand_over(
     batch.intervene(
         transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB,
         assignment=_assignment(courier, agreed, accept),
-        handover_place=types_pb.Place(position=_position(place, "--place"), label=label) if place else None,
+        handover_place=place_of(place, "--place", label) if place else None,
     )
 
 
@@ -322,7 +327,7 @@ def change_stop(
     change = operations_pb.StopChange(
         stop=kind,
         number=number if kind == job_pb.STOP_KIND_BETWEEN else 0,
-        place=types_pb.Place(position=_position(text, option), label=label),
+        place=place_of(text, option, label),
         accept_late=accept_late,
     )
     batch.intervene(transparency_pb.INTERVENTION_KIND_CHANGE_STOP, change=change)
@@ -373,11 +378,3 @@ def ready(
 def _assignment(courier: str, agreed: str, accept: list[str] | None) -> operations_pb.Assignment:
     mode = transparency_pb.ASSIGNMENT_MODE_AGREED if agreed else transparency_pb.ASSIGNMENT_MODE_OFFER
     return operations_pb.Assignment(courier_id=courier, mode=mode, evidence=agreed, accepted_violations=accept)
-
-
-def _position(text: str, option: str) -> types_pb.Position:
-    try:
-        latitude, longitude = (float(part) for part in text.split(","))
-    except ValueError:
-        fail(f"{option}: {text!r} is no position: write latitude and longitude in degrees, such as 40.75,-73.98", USAGE)
-    return types_pb.Position(latitude=latitude, longitude=longitude)

@@ -49,6 +49,8 @@ WIDTHS: Mapping[str, Width] = complete(
         "uploads": Width(running=4, waiting=128, per_caller=4),
         # Each uses a connection to the database, which the log needs too.
         "reads": Width(running=8, waiting=256, per_caller=32),
+        # Each waits for the index of addresses, or for a geocoder that may be slow.
+        "searches": Width(running=64, waiting=256, per_caller=16),
     },
     {method.bulkhead for method in METHOD_TABLE.values() if method.bulkhead},
     "widths of bulkheads",

@@ -21,6 +21,12 @@ from services.calls.caller import MARKET
 
 # Fields with ids of records. Each id begins with the id of its market.
 RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
+# The field that chooses the market, in requests without a job.
+POSITIONS = {
+    job_service_pb.GetAvailabilityRequest: "pickup",
+    job_service_pb.SearchAddressesRequest: "near",
+    job_service_pb.ReverseGeocodeRequest: "position",
+}
 # The largest number of markets that an error lists.
 MAX_LISTED = 5
 
@@ -69,13 +75,13 @@ def market_of(call: Call[Any], markets: Mapping[str, MarketEntry]) -> str:
         market_id = market_of_id(record_id)
         if market_id in markets:
             return market_id
-    pickup = _pickup(call.request)
-    if pickup is None:
-        reason = "this server has several markets"
+    field, position = _position(call.request)
+    if position is None:
+        reason = "this server has several markets" + (", and an address does not choose one" if field else "")
         if record_ids:
             reason = f"no market has the id {shortened(record_ids[0])!r}"
         raise _ambiguous(MARKET, f"{reason}: name one in the metadata", markets)
-    return _at(pickup.latitude, pickup.longitude, markets)
+    return _at(field, position.latitude, position.longitude, markets)
 
 
 def named(market_id: str, markets: Mapping[str, MarketEntry]) -> str:
@@ -86,20 +92,20 @@ def named(market_id: str, markets: Mapping[str, MarketEntry]) -> str:
     return market_id
 
 
-def _at(latitude: float, longitude: float, markets: Mapping[str, MarketEntry]) -> str:
-    """Return the market that accepts jobs at a position."""
+def _at(field: str, latitude: float, longitude: float, markets: Mapping[str, MarketEntry]) -> str:
+    """Return the market that accepts jobs at a position. ``field``: its path in the request."""
     entries = [entry for entry in markets.values() if entry.service_area is not None]
     found = serving(entries, latitude, longitude)
     if len(found) == 1:
         return found[0]
     if found:
-        raise _ambiguous(MARKET, "several markets accept jobs at this pickup: name one in the metadata", found)
+        raise _ambiguous(MARKET, "several markets accept jobs at this position: name one in the metadata", found)
     if not entries:
         raise _ambiguous(MARKET, "the service areas are not known yet: name a market in the metadata", markets)
     near = _by_distance(entries, latitude, longitude)[:MAX_LISTED]
     listed = ", ".join(f"{market_id} ({metres / 1000:.1f} km away)" for market_id, metres in near)
     text = f"lies in no market's service area; the nearest are {listed}"
-    raise InvalidField("spec.pickup.position", text, "OUTSIDE_ALL_MARKETS")
+    raise InvalidField(field, text, "OUTSIDE_ALL_MARKETS")
 
 
 def _ambiguous(field: str, text: str, markets: Sequence[str] | Mapping[str, MarketEntry]) -> InvalidField:
@@ -121,9 +127,14 @@ def _record_ids(request: Message) -> Iterator[str]:
             yield from _record_ids(value)
 
 
-def _pickup(request: Message) -> Any | None:
-    """Return the position of the pickup in a request about a job, or None."""
-    if isinstance(request, job_service_pb.GetAvailabilityRequest):
-        return request.pickup
+def _position(request: Any) -> tuple[str, Any | None]:
+    """Return the path and the value of the position that chooses the market, such as that of the pickup.
+
+    The value is None if an address stands in its place. The path is empty if the request has no such field.
+    """
+    if (field := POSITIONS.get(type(request))) is not None:
+        return field, getattr(request, field) if request.HasField(field) else None
     spec = getattr(request, "spec", None)
-    return None if spec is None or not spec.HasField("pickup") else spec.pickup.position
+    if spec is None or not spec.HasField("pickup"):
+        return "", None
+    return "spec.pickup.position", spec.pickup.position if spec.pickup.HasField("position") else None

@@ -28,6 +28,7 @@ from services.calls.call import Call
 from services.calls.caller import COURIER, VENDOR
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
+from services.worker.methods.addresses import Addresses
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
@@ -95,8 +96,10 @@ class AvailabilityByArea:
 
 
 class JobService:
-    def __init__(self, served: ServedMarket, watches: JobWatches, courier_views: CourierViews) -> None:
-        self._served = served
+    def __init__(
+        self, served: ServedMarket, watches: JobWatches, courier_views: CourierViews, addresses: Addresses
+    ) -> None:
+        self._served, self._addresses = served, addresses
         self._watches, self._courier_views = watches, courier_views
         self._availability = AvailabilityByArea(served)
 
@@ -311,6 +314,16 @@ class JobService:
             text = f"job {job.job_id!r} has no such photo or signature, or it was deleted"
             raise NotFound("proof", request.sha256, text)
         return job_service_pb.GetProofResponse(proof=found[-1], content=content)
+
+    async def search_addresses(
+        self, call: Call[job_service_pb.SearchAddressesRequest]
+    ) -> job_service_pb.SearchAddressesResponse:
+        return await self._addresses.search(call.request)
+
+    async def reverse_geocode(
+        self, call: Call[job_service_pb.ReverseGeocodeRequest]
+    ) -> job_service_pb.ReverseGeocodeResponse:
+        return await self._addresses.at(call.request.position)
 
     async def _job_after(self, command: commands.Command, response_of: Callable[[job_pb.Job], T]) -> T:
         """Submit a command, and return ``response_of(job)`` for the state of its job right after the command."""

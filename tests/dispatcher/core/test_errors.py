@@ -33,14 +33,17 @@ from dispatcher.core.errors import (
     StaleWriter,
     TablesBehind,
     TakenOver,
+    UnclearAddress,
     WrongState,
     ZonesInvalid,
 )
+from gig.v1.types_pb2 import Place
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = ("dispatcher", "load_tests", "services")
 CLASSES = {kind.__name__: kind for kind in (DispatchError, *CONDITIONS)}
 EXAMPLES = (
+    UnclearAddress("spec.pickup.address", [Place(label="Main Street")]),
     InvalidField("page_size", "must be at least 0"),
     ZonesInvalid(["feature 0 has no name", "feature 1 has no rule"]),
     NotFound("open review", "r1"),

@@ -88,6 +88,8 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "JobService/GetAvailability": job_pb.GetAvailabilityRequest(
             client_id=person, pickup=spec().pickup.position, kind=spec().kind
         ),
+        "JobService/SearchAddresses": job_pb.SearchAddressesRequest(text="Main Street"),
+        "JobService/ReverseGeocode": job_pb.ReverseGeocodeRequest(position=spec().pickup.position),
         "JobService/QuoteJob": job_pb.QuoteJobRequest(request_id="cross", client_id=person, spec=spec()),
         "JobService/PlaceJob": job_pb.PlaceJobRequest(request_id="cross", client_id=person, spec=spec()),
         "JobService/CancelJob": job_pb.CancelJobRequest(request_id="cross", client_id=person, job_id=job_id),

@@ -1,0 +1,1 @@
+SELECT index_id FROM address_market WHERE market_id = $1

@@ -1,0 +1,1 @@
+"""Find addresses: in an index of an OpenStreetMap extract, or with a geocoder that the operator runs."""

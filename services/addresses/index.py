@@ -1,0 +1,190 @@
+"""The index of addresses in PostgreSQL: load it from the file beside a road network, and search it.
+
+It uses full-text search without a parser or an extension, so it works in every database, locale and script. Markets
+with the same file share one index.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+import math
+import zipfile
+from collections.abc import Iterable
+from pathlib import Path
+from typing import BinaryIO, cast
+
+import asyncpg
+
+from dispatcher.core.errors import MarketUnavailable
+from dispatcher.log.connecting import Connector
+from dispatcher.log.sql import DATABASE_ERRORS, query
+from services.addresses.ranking import HOUSE, STREET, Candidate, Point, difference, metres_between
+from services.addresses.words import FILLERS, STREET_TYPES, digits_of, joined, synonyms, words_of
+from services.runtime.logs import redact_error
+
+log = logging.getLogger(__name__)
+
+# The tables of the index, with the columns that the file holds.
+TABLES = {
+    "address_name": ("name_id", "kind", "names", "area", "context", "position", "name_words", "words"),
+    "address_point": ("name_id", "house_number", "first_word", "area", "position"),
+    "address_word": ("word",),
+}
+# Wall seconds until a failed load begins again, and the limit of each of its statements.
+RETRY_S, LOAD_LIMIT_S = 10.0, 3600.0
+# Queries that a process runs at a time, so that the log always gets a connection.
+CONNECTIONS = 3
+# The most streets and places that a search compares with its text.
+MAX_NAMES = 40
+# A position has an address if one is this near. A street counts as further away, so that a house beside it wins.
+NEAR_M, STREET_HANDICAP_M = 500.0, 30.0
+METRES_PER_DEGREE = 111_195.0
+# Words that can follow a house number.
+NUMBER_SUFFIXES = frozenset({"bis", "ter"})
+
+
+def file_of(network: Path) -> Path:
+    """Return the path of the file with the addresses of a road network."""
+    return network.with_name(f"{network.name}.addresses.zip")
+
+
+class AddressIndex:
+    """The index of one market. Implements services.addresses.ranking.Source.
+
+    ``dsn``: URL of the database, for a load. ``connections``: limits the queries of all markets of the process.
+    """
+
+    def __init__(
+        self, file: Path, market_id: str, pool: asyncpg.Pool, dsn: str, connections: asyncio.Semaphore
+    ) -> None:
+        self._file, self._market_id = file, market_id
+        self._pool, self._dsn, self._connections = pool, dsn, connections
+        self._tried = asyncio.Event()
+
+    async def load(self) -> None:
+        """Let the market use the addresses of the file. Until they are loaded, it uses those that it had.
+
+        Try again while the database fails. Log an error if the file is damaged.
+        """
+        try:
+            archive, digest = await asyncio.to_thread(_opened, self._file)
+            with archive:
+                while not await self._is_loaded(archive, digest):
+                    await asyncio.sleep(RETRY_S)
+        except Exception as error:  # the market goes on without addresses
+            log.error("%s cannot be read (%s): run gig travel roads again", self._file, redact_error(error))
+        self._tried.set()
+
+    async def _is_loaded(self, archive: zipfile.ZipFile, digest: str) -> bool:
+        """Try to load the file, and return False if the database has failed."""
+        try:
+            await self._load(archive, digest)
+        except asyncpg.DataError:
+            raise
+        except DATABASE_ERRORS as error:
+            log.warning("addresses are not loaded yet, trying again: %s", redact_error(error))
+            return False
+        return True
+
+    async def _load(self, archive: zipfile.ZipFile, digest: str) -> None:
+        """Load the file in one transaction, unless the database has it. Processes take turns."""
+        connection = await Connector(self._dsn).connect(command_timeout=LOAD_LIMIT_S)
+        try:
+            async with connection.transaction():
+                await connection.execute(query("lock_addresses"))
+                if await connection.fetchval(query("add_address_index"), digest):
+                    for table, columns in TABLES.items():
+                        with cast(BinaryIO, archive.open(f"{table}.csv")) as rows:  # asyncpg reads it in a thread
+                            await connection.copy_to_table(table, source=rows, columns=columns, format="csv")
+                    await connection.execute(query("finish_address_index"))
+                    log.info("loaded the addresses of %s", self._file)
+                await connection.execute(query("use_address_index"), self._market_id, digest)
+                await connection.execute(query("drop_unused_addresses"))
+        finally:
+            connection.terminate()
+
+    async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:  # noqa: ARG002
+        """Return the streets, houses and places that have all words of a text, or else all but one."""
+        words = words_of(text)
+        if not words:
+            return []
+        index_id, whole = await self._index_id(), joined(words)
+        needed = [*dict.fromkeys([word for word in words if not _is_optional(word)] or words)]
+        forms = await self._forms(index_id, {*needed, whole}, unfinished={words[-1], whole})
+        known = [word for word in needed if forms[word]]
+        # Without a word that the index lacks, the others must still be half of the text and more than a type of street.
+        attempts = [[known], [known[:at] + known[at + 1 :] for at in range(len(known))]]
+        for attempt in attempts:
+            choices = [
+                one for one in attempt if one == needed or (2 * len(one) >= len(needed) and set(one) - STREET_TYPES)
+            ]
+            wanted = _any([*(_all(forms[word] for word in one) for one in choices), forms[whole]])
+            in_name = _any(forms[word] for word in (*known, whole))
+            arguments = index_id, wanted, in_name, forms[whole] or None, words, *(focus or (None, None)), MAX_NAMES
+            if wanted and (rows := await self._fetch("search_addresses", *arguments)):
+                return [_candidate(row) for row in rows]
+        return []
+
+    async def at(self, point: Point) -> Candidate | None:
+        """Return the nearest house, place or street within NEAR_M, or None."""
+        north = NEAR_M / METRES_PER_DEGREE
+        east = north / max(math.cos(math.radians(point[0])), north)
+        rows = await self._fetch("addresses_near", await self._index_id(), *point, north, east)
+
+        def order(candidate: Candidate) -> tuple[float, bool]:
+            handicap_m = STREET_HANDICAP_M if candidate.kind == STREET else 0.0
+            return metres_between(point, candidate.point) + handicap_m, candidate.kind == HOUSE
+
+        return min(map(_candidate, rows), key=order, default=None)
+
+    async def _forms(self, index_id: int, words: set[str], unfinished: set[str]) -> dict[str, str]:
+        """Return for each word a tsquery of all that it may mean. It is empty if the word is unknown."""
+        terms = {word: [f"'{synonym}'" for synonym in synonyms(word)] for word in words}
+        rows = await self._fetch("address_words", index_id, [*words], [word in unfinished for word in words])
+        for typed, word, is_cut in rows:
+            if word.startswith(typed) or difference(typed, word, is_cut):
+                terms[typed].append(f"'{word}':*" if is_cut else f"'{word}'")
+        return {word: " | ".join(found) for word, found in terms.items()}
+
+    async def _index_id(self) -> int:
+        """Return the market's index. Wait for the first one. Raises MarketUnavailable if it cannot be loaded."""
+        rows = await self._fetch("address_index", self._market_id)
+        if not rows:
+            await self._tried.wait()
+            rows = await self._fetch("address_index", self._market_id)
+        if not rows:
+            text = "the addresses could not be loaded: send positions, and ask the operator to read the server's log"
+            raise MarketUnavailable("GEOCODER_UNAVAILABLE", text)
+        return int(rows[0]["index_id"])
+
+    async def _fetch(self, name: str, *arguments: object) -> list[asyncpg.Record]:
+        async with self._connections:
+            return await self._pool.fetch(query(name), *arguments)
+
+
+def _opened(file: Path) -> tuple[zipfile.ZipFile, str]:
+    """Return the archive, and a digest of the checksums of its files."""
+    archive = zipfile.ZipFile(file)
+    members = [(member.filename, member.file_size, member.CRC) for member in archive.infolist()]
+    return archive, hashlib.sha256(repr(members).encode()).hexdigest()
+
+
+def _is_optional(word: str) -> bool:
+    """Return whether a word may be a filler, or a part of a house number or postcode, which no name needs to have."""
+    return len(word) == 1 or word in FILLERS or word in NUMBER_SUFFIXES or bool(digits_of(word))
+
+
+def _any(terms: Iterable[str]) -> str:
+    return " | ".join(f"({term})" for term in terms if term)
+
+
+def _all(terms: Iterable[str]) -> str:
+    return " & ".join(f"({term})" for term in terms)
+
+
+def _candidate(row: asyncpg.Record) -> Candidate:
+    kind, position = HOUSE if row["house_number"] else row["kind"], row["position"]
+    names = row["names"].split(";")
+    return Candidate(kind, names, row["house_number"], row["area"], row["context"], (position.x, position.y))

@@ -1,0 +1,135 @@
+"""The index finds what people mean, names positions, and follows its file."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import string
+import unicodedata
+from pathlib import Path
+
+import osmium
+import pytest
+
+from dispatcher.core.errors import MarketUnavailable
+from services.addresses.index import file_of
+from services.addresses.ranking import clear_match, ranked
+from services.addresses.words import words_of
+from tests.support.addresses import ALDOSA, BIXES, beside, index_of, write_villages
+
+ANDORRA = Path(__file__).parents[4] / "shared/data/osm/andorra.osm.pbf"
+
+
+async def matches(index, text: str) -> list:
+    found = await index.search(text, None, is_finished=True)
+    return ranked(text, found, [True] * len(found), None)
+
+
+@pytest.mark.parametrize(
+    ("texts", "north", "east"),
+    [
+        (["Carrer Major 5, Aldosa", "5 c/ major aldosa", "AD100 Major 5", "Carrer Mjaor nº 5, AD100 Aldosa"], 0.2, 1),
+        (["Carrer Major 7", "7 CARRER MAJOR", "carrer de major, 7, 99999"], 0.2, 2),
+        (["Carrer Major 7a", "7 A Carrer Major"], 0.2, 3),
+        (["Carrer Major 10", "cafe nuria", "Núria Cafè, Carrer Major 8, Aldosa"], -0.2, 4),
+        (["Av. St Julia 12", "12 avingdua sant julià"], 2.2, 1),
+        (["Hauptstr. 12", "hauptstrasse 12", "Hauptstrase 12"], 3.2, 1),
+        (["12 W 42nd St", "12 west 42 street"], 4.2, 1),
+        (["14 Mill Road"], 5.2, 2),
+        (["улица ленина 12", "Улица Ленена 12"], 6.2, 1),
+        (["Hospital Vell"], -4, 4),
+    ],
+)
+async def test_each_way_to_write_an_address_has_the_same_clear_match(villages, texts, north, east) -> None:
+    for text in texts:
+        found = clear_match(await matches(villages, text))
+        assert found is not None, text
+        assert found.point == pytest.approx(beside(ALDOSA, north, east)), text
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["Carrer Major 5", "Carrer Major", "Carrer Major 9", "Carrer Major 7, Bixes", "Carrer Major 7, Paris", "Hospi"],
+)
+async def test_a_text_that_fits_several_places_or_none_fully_has_only_candidates(villages, text) -> None:
+    found = await matches(villages, text)
+    assert found
+    assert clear_match(found) is None
+
+
+async def test_the_service_area_decides_between_equal_matches(villages) -> None:
+    found = await villages.search("Carrer Major 5", None, is_finished=True)
+    in_bixes = [candidate.point[0] > 42.53 for candidate in found]
+    best = ranked("Carrer Major 5", found, in_bixes, ALDOSA)
+    assert clear_match(best) == best[0].candidate
+    assert best[0].candidate.point == beside(BIXES, 0.2, 1)
+
+
+async def test_a_search_finds_unfinished_words_and_lists_each_street_once_the_nearest_first(rider) -> None:
+    for village, order in ((ALDOSA, ["AD100 Aldosa", "AD200 Bixes"]), (BIXES, ["AD200 Bixes", "AD100 Aldosa"])):
+        found = await rider.search_addresses("carrer maj", near=village)
+        streets = [one.area for one in found if one.name == "Carrer Major"]
+        assert [area.split()[-1] for area in streets] == [area.split()[-1] for area in order]
+    assert len(await rider.search_addresses("carrer maj", limit=1)) == 1
+
+
+@pytest.mark.parametrize("text", ["'", "a:* & !b | (", "\\' --", "%", "ﷺ" * 200, "x" * 200, "1 " * 100, "℀ ½ 😀"])
+async def test_no_text_makes_a_search_fail(rider, text) -> None:
+    await rider.search_addresses(text)
+
+
+async def test_a_position_is_named_by_its_house_or_else_its_street(rider) -> None:
+    assert (await rider.reverse_geocode(beside(BIXES, 0, 1))).place.label == "Carrer Major 5, AD200 Bixes"
+    assert (await rider.reverse_geocode(beside(ALDOSA, 3, 6))).place.label == "Hauptstraße, Aldosa"
+    assert await rider.reverse_geocode((90, 180)) is None
+
+
+async def test_markets_share_an_index_until_the_last_one_gets_another_file(pool, postgres, tmp_path) -> None:
+    async def load(market_id: str, shop: str) -> None:
+        (folder := tmp_path / f"{market_id}-{shop}").mkdir()
+        await index_of(write_villages(folder / "map.osm", shop), folder, pool, postgres.dsn, market_id).load()
+
+    async def copies() -> list[int]:
+        return [await pool.fetchval("SELECT count(*) FROM address_name WHERE names = $1", name) for name in "XY"]
+
+    await asyncio.gather(load("one", "X"), load("two", "X"))
+    assert await copies() == [1, 0]
+    await load("one", "Y")
+    assert await copies() == [1, 1]
+    await load("two", "Y")
+    assert await copies() == [0, 1]
+
+
+async def test_an_empty_extract_has_no_addresses_and_a_damaged_file_is_reported(
+    pool, postgres, tmp_path, caplog
+) -> None:
+    (extract := tmp_path / "map.osm").write_text('<osm version="0.6"></osm>', "utf-8")
+    empty, damaged = (index_of(extract, tmp_path, pool, postgres.dsn) for _ in range(2))
+    await empty.load()
+    assert await matches(empty, "Carrer Major") == []
+    file_of(tmp_path / "map").write_bytes(b"PK")
+    await damaged.load()
+    assert "run gig travel roads again" in caplog.text
+    with pytest.raises(MarketUnavailable, match="could not be loaded"):
+        await matches(damaged, "Carrer Major")
+
+
+def miswritten(name: str, draw: random.Random) -> str:
+    """Return a name without accents, or with one typing error."""
+    at, letter = draw.randrange(len(name) - 1), draw.choice(string.ascii_lowercase)
+    start, this, following, end = name[:at], name[at], name[at + 1], name[at + 2 :]
+    errors = following, letter + following, letter + this + following, following + this
+    plain = unicodedata.normalize("NFKD", name).encode("ascii", "ignore").decode()
+    return draw.choice([start + error + end for error in errors] + ([plain] if plain != name else []))
+
+
+@pytest.mark.skipif(not ANDORRA.exists(), reason="the extract of Andorra is not on this machine")
+async def test_nine_in_ten_miswritten_names_of_andorra_are_among_the_first_three(pool, postgres, tmp_path) -> None:
+    index = index_of(ANDORRA, tmp_path, pool, postgres.dsn)
+    await index.load()
+    named = osmium.FileProcessor(ANDORRA, osmium.osm.NODE | osmium.osm.WAY).with_filter(osmium.filter.KeyFilter("name"))
+    draw, found = random.Random(1), 0
+    for name in draw.sample(sorted({item.tags["name"] for item in named}), 200):
+        first = (await matches(index, miswritten(name, draw)))[:3]
+        found += words_of(name) in [words_of(match.candidate.names[0]) for match in first]
+    assert found >= 180

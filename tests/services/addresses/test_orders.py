@@ -1,0 +1,122 @@
+"""Every place in a request can be an address. The log gets its position."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from prometheus_client import CollectorRegistry
+
+from dispatcher import policy
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.messages import contained
+from gig.v1 import job_service_pb2 as pb
+from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1.types_pb2 import Place
+from services.addresses.geocoders import Geocoder
+from services.calls.bus import MarketEntry
+from services.calls.caller import CLIENT, Caller
+from services.calls.methods import METHOD_TABLE
+from services.client import AsyncRiderClient, InvalidRequest, Recurrence, Unavailable, WrongState, ride
+from services.edge.admit import NO_ORIGIN, AdmissionControl, read_binary
+from services.edge.limits.limits import Limits, Quotas
+from services.edge.markets.choice import market_of
+from tests.support.addresses import ALDOSA, BIXES, beside
+from tests.support.hand_market import hand_market
+from tests.support.signing import WALLET
+
+HOUSE, HOSPITAL = "7 Carrer Major", "hospital vell"
+
+
+def point(place: Place) -> tuple[float, float]:
+    return place.position.latitude, place.position.longitude
+
+
+async def test_orders_stops_changes_corrections_and_series_take_addresses(rider, market) -> None:
+    both = Place(position={"latitude": 42.51, "longitude": 1.5}, address="Not on the map")
+    job = await rider.place(ride(HOUSE, Place(address=HOSPITAL, label="Work"), stops=["Hauptstr 12", both]))
+    assert (point(job.spec.pickup), job.spec.pickup.label) == (beside(ALDOSA, 0.2, 2), "Carrer Major 7, Aldosa")
+    assert (point(job.spec.dropoff), job.spec.dropoff.label) == (beside(ALDOSA, -4, 4), "Work")
+    assert [stop.place.label for stop in job.spec.stops] == ["Hauptstraße 12, Aldosa", "Not on the map"]
+    change = await rider.quote_change(job, dropoff="Carrer Major 5, Bixes")
+    assert point(change.spec.dropoff) == beside(BIXES, 0.2, 1)
+    correction = {"stop": "STOP_KIND_PICKUP", "place": {"address": "Carrer Major 7a"}}
+    request = operations_pb.ChangeStopRequest(
+        request_id="correct", operator_id="olga", reason="Next door", job_id=job.job_id, change=correction
+    )
+    assert point((await market.operations.ChangeStop(request)).job.spec.pickup) == beside(ALDOSA, 0.2, 3)
+    first = datetime.fromtimestamp(market.clock.now() // 1_000_000, UTC) + timedelta(days=2)
+    daily = Recurrence(rule="FREQ=DAILY", time_zone="UTC")
+    series = await rider.create_series(ride(HOUSE, HOSPITAL, pickup_after=first), daily)
+    assert series.spec.pickup == job.spec.pickup
+    logged = [place for event in await market.log() for place in contained(event, Place)]
+    assert logged
+    assert all(place.HasField("position") and not place.address for place in logged)
+
+
+async def test_an_unclear_address_is_refused_with_its_field_and_candidates_that_can_be_ordered(rider) -> None:
+    with pytest.raises(InvalidRequest, match="Carrer Major 5, AD200 Bixes") as refused:
+        await rider.quote(ride(HOUSE, HOSPITAL, stops=["Carrer Major 5"]))
+    assert (refused.value.reason, [*refused.value.fields]) == ("ADDRESS_UNCLEAR", ["spec.stops[0].place.address"])
+    houses = refused.value.candidates[:2]
+    assert {*map(point, houses)} == {beside(ALDOSA, 0.2, 1), beside(BIXES, 0.2, 1)}
+    assert (await rider.place(ride(houses[0].label, houses[1]))).spec.pickup == houses[0]
+
+
+@pytest.mark.parametrize(
+    ("place", "field", "reason"),
+    [
+        (Place(address="Xyzzy"), "spec.dropoff.address", "ADDRESS_NOT_FOUND"),
+        (Place(label=HOSPITAL), "spec.dropoff.position", "INVALID_FIELD"),
+    ],
+)
+async def test_a_place_without_a_position_or_a_known_address_is_refused(rider, place, field, reason) -> None:
+    with pytest.raises(InvalidRequest) as refused:
+        await rider.place(ride(HOUSE, place))
+    assert (refused.value.reason, [*refused.value.fields]) == (reason, [field])
+
+
+async def test_a_repeated_order_finds_its_job_while_the_geocoder_is_down(rider, switch) -> None:
+    job = await rider.place(ride(HOUSE, HOSPITAL), request_id="once")
+    switch.source = Geocoder("photon+http://127.0.0.1:1")
+    assert await rider.place(ride(HOUSE, HOSPITAL), request_id="once") == job
+    with pytest.raises(Unavailable):
+        await rider.place(ride(HOUSE, HOSPITAL))
+
+
+async def test_a_market_without_addresses_says_what_to_do(pool, postgres, tmp_path) -> None:
+    async with (
+        hand_market(pool, postgres, tmp_path, policy.load("plain")) as market,
+        AsyncRiderClient(f"127.0.0.1:{market.port}", "ann", WALLET.token("client", "ann")) as rider,
+    ):
+        with pytest.raises(WrongState, match=r"spec\.dropoff\.address: .*--roads.*--geocoder"):
+            await rider.place(ride(ALDOSA, HOSPITAL))
+
+
+def admitted(admission: AdmissionControl, method: str, request: object) -> object:
+    data = request.SerializeToString()
+    return admission.admit(
+        METHOD_TABLE[f"JobService/{method}"], Caller(CLIENT, "ann"), NO_ORIGIN, data, None, read_binary
+    )
+
+
+def test_each_address_in_an_order_counts_towards_the_limit_of_its_caller() -> None:
+    limits, charged = Limits(Quotas(), CollectorRegistry()), []
+    limits.charge_calls = lambda _caller, cost=1: charged.append(cost)
+    request = pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, ALDOSA, stops=[HOUSE] * 2))
+    assert admitted(AdmissionControl(None, limits), "QuoteJob", request).has_addresses
+    assert sum(charged) == 1 + 3 * METHOD_TABLE["JobService/SearchAddresses"].extra_cost
+
+
+def test_of_several_markets_a_position_chooses_one_and_an_address_does_not() -> None:
+    area = '{"type": "Polygon", "coordinates": [[[1, 42], [2, 42], [2, 43], [1, 43], [1, 42]]]}'
+    markets = {"andorra": MarketEntry("andorra", service_area=area), "world": MarketEntry("world")}
+    admission = AdmissionControl(None, Limits(Quotas(), CollectorRegistry()))
+    near = {"latitude": ALDOSA[0], "longitude": ALDOSA[1]}
+    search = admitted(admission, "SearchAddresses", pb.SearchAddressesRequest(text=HOUSE, near=near))
+    assert market_of(search, markets) == "andorra"
+    quote = admitted(
+        admission, "QuoteJob", pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, BIXES))
+    )
+    with pytest.raises(InvalidField, match="an address does not choose one: name one in the metadata"):
+        market_of(quote, markets)
