@@ -115,10 +115,10 @@ def _run(name: str, command: Sequence[str | Path], environment: dict[str, str] |
         check=False,
     )
     if done.returncode:
-        raise RoadsError(f"{name} failed: {_failure(done.returncode, done.stdout)}")
+        raise RoadsError(f"{name} failed: {failure_text(done.returncode, done.stdout)}")
 
 
-def _failure(code: int, output: bytes) -> str:
+def failure_text(code: int, output: bytes) -> str:
     """Return why a program has ended, from its exit code and its output."""
     if code == -signal.SIGKILL:
         return "it was killed, perhaps because the machine ran out of memory"
@@ -193,17 +193,18 @@ def running_routed(osrm: Osrm, graph: Path) -> Iterator[tuple[str, int]]:
     port = free_port()
     with TemporaryFile() as log, start_routed(osrm, graph, port, log) as process:
         try:
-            while not _accepts(port):
+            while not accepts(port):
                 if process.poll() is not None:
                     log.seek(0)
-                    raise RoadsError(f"osrm-routed did not start: {_failure(process.returncode, log.read())}")
+                    raise RoadsError(f"osrm-routed did not start: {failure_text(process.returncode, log.read())}")
                 time.sleep(CHECK_EVERY_S)
             yield f"http://{HOST}:{port}", process.pid
         finally:
             process.kill()
 
 
-def _accepts(port: int) -> bool:
+def accepts(port: int) -> bool:
+    """Return whether osrm-routed listens on its port."""
     with socket.socket() as probe:
         return probe.connect_ex((HOST, port)) == 0
 

@@ -41,7 +41,10 @@ class MarketMetrics:
 
 
 class ServiceMetrics:
-    """The histograms of a process. ``loop_lag``: seconds by which the event loop runs timers too late."""
+    """The histograms of a process.
+
+    ``loop_lag``: seconds by which the event loop runs timers too late. ``router``: seconds of a request to a router.
+    """
 
     def __init__(self, registry: CollectorRegistry) -> None:
         market = ["market"]
@@ -63,6 +66,8 @@ class ServiceMetrics:
             "gig_round_stage_seconds", "Stages of batch rounds", [*market, "stage"], registry=registry, buckets=QUICK_S
         )
         self.loop_lag = loop_lag(registry)
+        text = "Requests for routes, also those that failed"
+        self.router = Histogram("gig_router_request_seconds", text, registry=registry, buckets=QUICK_S)
 
     def of(self, market_id: str) -> MarketMetrics:
         """Return the histograms of one market."""

@@ -17,12 +17,13 @@ from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import WAIT_S
 from dispatcher.log.sql import DATABASE_ERRORS
-from dispatcher.market import Market
+from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Driver
 from dispatcher.market.travel.tracking import JobCouriers
 from dispatcher.measures import Measures
-from geo.travel.roads.model import Roads, RoadTimes
+from geo.travel.roads.model import RoadTimes
 from gig.v1 import policy_pb2 as policy_pb
+from services.routing.router import Router, RouterConfig
 from services.runtime.clock import MarketClock
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.metrics import ServiceMetrics
@@ -37,6 +38,7 @@ from services.worker.host.log_writer import LogWriter
 from services.worker.host.memory import Database, Memory, Readings
 from services.worker.host.projector import Projector
 from services.worker.host.readiness import Readiness, moved
+from services.worker.host.routes import Routes
 from services.worker.host.served_market import ServedMarket
 from services.worker.host.tasks import Activity, Supervision
 from services.worker.positions.positions import LivePositions, Positions
@@ -71,7 +73,7 @@ TABLES_LIMIT_S = 10.0
 class MarketConfig:
     """The configuration of a market. ``policy`` and ``zones_geojson`` apply only if its log is empty.
 
-    ``table``: the travel times on its roads, if it has any.
+    ``table``: the travel times on its roads, if it has any. ``router``: measures its trips, if it has one.
     ``addresses``: the file for the index of addresses. ``geocoder``: the setting that replaces the index.
     """
 
@@ -79,6 +81,7 @@ class MarketConfig:
     policy: policy_pb.Policy
     zones_geojson: str = ""
     table: RoadTimes | None = None
+    router: RouterConfig | None = None
     addresses: Path | None = None
     geocoder: str = ""
 
@@ -99,6 +102,7 @@ class MarketHost:
         snapshot_every: int = SNAPSHOT_EVERY,
         links: DatabaseLinks | None = None,
         attention_limits: AttentionLimits = DEFAULT_LIMITS,
+        router: Router | None = None,
     ) -> None:
         self.config, self.clock, self._metrics = config, clock, metrics.of(config.market_id)
         self._links = links or DatabaseLinks(pool)
@@ -131,6 +135,7 @@ class MarketHost:
             self.failures,
             clock,
             self.activity,
+            Routes(config.table, router),
         )
         self.overview = OverviewSources(
             self.served,
@@ -168,7 +173,6 @@ class MarketHost:
         self._standby: Standby | None = None
         self._tasks: list[asyncio.Task[None]] = []
         projector = Projector(self.database.projections, self.failures)
-        self.roads = Roads(config.table)
         empty = Loaded(Market.new(), Measures(), projector, RecentMessages())
         self.memory = self._memory_of(empty, generation=0)
 
@@ -301,7 +305,7 @@ class MarketHost:
     def _memory_of(self, loaded: Loaded, generation: int) -> Memory:
         market = loaded.market
         market.use_phones(self.positions.phones)
-        market.use_roads(self.roads)
+        market.use_roads(self.served.routes.roads)
         return Memory(
             generation,
             market,
@@ -322,6 +326,9 @@ class MarketHost:
         self.served.apply_and_append(events)
 
     def _resume(self) -> None:
+        if queries.used_roads(self.market) and not self.served.routes.roads.profiles:
+            text = "market %r used roads, but this server has none: trips are now straight lines. Set --roads"
+            log.warning(text, self.market_id)
         events = self.market.resuming(self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES))
         self.served.apply_and_append(events)
 

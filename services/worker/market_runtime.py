@@ -20,6 +20,7 @@ from services.calls.call import Call
 from services.calls.contract import METHODS, SERVICES, path_of, python_name
 from services.calls.tracing import traced
 from services.calls.worker import Outbox
+from services.routing.router import Routers
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
 from services.runtime.settings import Settings
@@ -141,6 +142,7 @@ class SharedParts:
     rerun_process: WarmProcess
     past_process: WarmProcess
     zone_reader: ZoneReader
+    routers: Routers
     metrics: ServiceMetrics
     snapshots: TaskTimer
     retention: TaskTimer
@@ -169,8 +171,9 @@ class MarketRuntime:
         settings, metrics, dsn = shared.settings, shared.metrics, shared.dsn
         clock = MarketClock(settings.clock_speed)
         limits = AttentionLimits.of(settings)
+        self._router = None if config.router is None else shared.routers.of(config.router)
         self.host = host = MarketHost(
-            shared.pool, config, clock, metrics, settings.snapshot_every, shared.links, limits
+            shared.pool, config, clock, metrics, settings.snapshot_every, shared.links, limits, self._router
         )
         self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
         self._erasures = Erasures(host.erasure_parts, dsn)
@@ -193,6 +196,7 @@ class MarketRuntime:
         the error and leaves the lock to other processes.
         """
         await self.dispatch.warm_up()
+        await self.wait_for_router()
         await self.host.follow()
         self.host.check_followed()
         on_ready()
@@ -212,6 +216,11 @@ class MarketRuntime:
             await self.start()
         else:
             await self.start(take_over=True, only_epoch=epoch.result())
+
+    async def wait_for_router(self) -> None:
+        """Give a router that is starting some seconds, so that it measures the first trips."""
+        if self._router is not None:
+            await self._router.wait_until_checked()
 
     async def start(self, *, take_over: bool = False, only_epoch: int | None = None) -> None:
         """Load the market and serve it.

@@ -30,6 +30,7 @@ from geo.zones.zone_set import Rule, ZoneSet
 from services.addresses import index as address_index
 from services.calls.bus import Directory, MarketEntry
 from services.local.roads import open_roads
+from services.routing.router import RouterConfig, Routers
 from services.runtime.logs import redacted_traceback
 from services.runtime.metrics import ServiceMetrics, measure_loop_lag
 from services.runtime.settings import Settings, SettingsError
@@ -78,6 +79,7 @@ class Markets:
         self._rerun_process, self._zone_reader = WarmProcess(), ZoneReader()
         self._past_process = WarmProcess(call_limit_s=PAST_LIMIT_S)
         snapshots, retention = TaskTimer(snapshot_tasks.CHECK_EVERY_S), TaskTimer(retention_tasks.EVERY_S)
+        self.supervision = Supervision()
         self._shared = SharedParts(
             settings=settings,
             pool=pool,
@@ -87,6 +89,7 @@ class Markets:
             rerun_process=self._rerun_process,
             past_process=self._past_process,
             zone_reader=self._zone_reader,
+            routers=Routers(self.supervision.start, self._metrics.router),
             metrics=self._metrics,
             snapshots=snapshots,
             retention=retention,
@@ -95,7 +98,6 @@ class Markets:
         self._configs = configs
         self._runtimes: dict[str, MarketRuntime] = {}
         self.runtimes: Mapping[str, MarketRuntime] = MappingProxyType(self._runtimes)
-        self.supervision = Supervision()
         for work in (snapshots.run(), retention.run(), measure_loop_lag(self._metrics.loop_lag)):
             self.supervision.start(work)
         self._loads = asyncio.Semaphore(LOADS)
@@ -209,6 +211,7 @@ class Markets:
         async with self._loads:
             runtime = MarketRuntime(config, self._shared)
             try:
+                await runtime.wait_for_router()
                 await runtime.start(take_over=take_over)
             except BaseException:  # also if the start is cancelled
                 self._forget(runtime)
@@ -301,7 +304,17 @@ def market_config(
     chosen.time_zone = settings.time_zone or chosen.time_zone
     table = read_table(settings.roads_path) if settings.roads_path else None
     addresses = address_index.file_of(settings.roads_path) if settings.roads_path else None
-    return MarketConfig(settings.only_market, chosen, zones, table, addresses=addresses, geocoder=settings.geocoder)
+    router = _router(settings, table)
+    return MarketConfig(settings.only_market, chosen, zones, table, router, addresses, settings.geocoder)
+
+
+def _router(settings: Settings, table: RoadTimes | None) -> RouterConfig | None:
+    """Return the router of a market: the one that a URL names, or else our own for its prepared network."""
+    if settings.router_url:
+        return RouterConfig(settings.router_url, profiles=() if table is None else table.profiles)
+    if table is None or settings.roads_path is None:
+        return None
+    return RouterConfig(network=settings.roads_path.resolve(), profiles=table.profiles)
 
 
 # --- Directory entries

@@ -15,12 +15,14 @@ from prometheus_client.registry import Collector
 from prometheus_client.samples import Exemplar
 from prometheus_client.utils import floatToGoString
 
+from dispatcher.core.messages import value_names
 from dispatcher.core.times import micros
 from dispatcher.market import queries
 from dispatcher.measures import METRICS, Reading
 from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.declaration import Kind
 from dispatcher.measures.reading import SMALLEST_GROUP
+from gig.v1 import job_pb2 as job_pb
 from services.worker.dispatch.loops import Dispatch
 from services.worker.market_host import MarketHost
 from services.worker.positions.intake import JUMP, STALE
@@ -110,6 +112,17 @@ def _overdue_reviews(market: ScrapedMarket) -> int:
     return sum(micros(review.answer_by_time) < now for review in queries.reviews(market.host.market).values())
 
 
+def _router_up(market: ScrapedMarket) -> Mapping[str, float]:
+    router = market.host.served.routes.router
+    return {} if router is None else {one.name.lower(): int(router.is_up(one)) for one in router.profiles}
+
+
+def _prices(market: ScrapedMarket) -> Mapping[str, float]:
+    routes = market.host.served.routes
+    sources = value_names(job_pb.TripSource).items()
+    return {name: routes.prices[source] for source, name in sources if source and routes.router is not None}
+
+
 def _one(read: Callable[[MarketHost], float]) -> Read:
     """Return the function for a metric with one value for each market."""
     return lambda market: {"": read(market.host)}
@@ -183,6 +196,14 @@ FAMILIES = (
         "gig_solver_fallbacks",
         "Rounds that fell back to an earlier stage or to the greedy solution",
         lambda market: {"": market.dispatch.rounds_failed},
+    ),
+    _Family(GaugeMetricFamily, "gig_router_up", "1 while the router responds, by profile", _router_up, "profile"),
+    _Family(
+        CounterMetricFamily,
+        "gig_road_prices",
+        "Quotes and placed jobs of a market with roads, by what measured their trip",
+        _prices,
+        "source",
     ),
     _Family(
         GaugeMetricFamily,

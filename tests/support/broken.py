@@ -136,11 +136,11 @@ def broken_policy() -> policy_pb.Policy:
 
 @asynccontextmanager
 async def broken_market(
-    pool: asyncpg.Pool, market_id: str = "", zones: str = "", chosen: policy_pb.Policy | None = None
+    pool: asyncpg.Pool, market_id: str = "", zones: str = "", chosen: policy_pb.Policy | None = None, **roads: Any
 ) -> AsyncIterator[BrokenMarket]:
-    """Serve a market whose clock only the test moves."""
+    """Serve a market whose clock only the test moves. ``roads``: its table and router."""
     clock = HandClock()
-    host = market_host(pool, market_id, chosen or broken_policy(), zones=zones, clock=clock)
+    host = market_host(pool, market_id, chosen or broken_policy(), zones=zones, clock=clock, **roads)
     host.failures.wall_s = clock.wall_s
     await host.start()
     try:

@@ -15,9 +15,11 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core import commands
+from geo.travel.roads.model import RoadTimes
 from gig.v1 import policy_pb2 as policy_pb
 from services.local.nats import LocalNats, TlsFiles
 from services.local.postgres import EmbeddedPostgres
+from services.routing.router import Router
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
 from services.worker.market_host import MarketConfig, MarketHost
@@ -95,11 +97,13 @@ def market_host(
     clock: MarketClock | None = None,
     registry: CollectorRegistry | None = None,
     snapshot_every: int = SNAPSHOT_EVERY,
+    table: RoadTimes | None = None,
+    router: Router | None = None,
 ) -> MarketHost:
     """Return a host that the test starts and stops. Without an id, the market is a new one."""
-    config = MarketConfig(market_id or f"market-{next(_numbers)}", chosen or policy.load("plain"), zones)
+    config = MarketConfig(market_id or f"market-{next(_numbers)}", chosen or policy.load("plain"), zones, table)
     metrics = ServiceMetrics(registry if registry is not None else CollectorRegistry())
-    return MarketHost(pool, config, clock or MarketClock(), metrics, snapshot_every)
+    return MarketHost(pool, config, clock or MarketClock(), metrics, snapshot_every, router=router)
 
 
 @asynccontextmanager

@@ -38,7 +38,7 @@ from dispatcher.market.rounds.problem import Round
 from dispatcher.market.scheduling import decide as scheduling
 from dispatcher.market.scheduling import series
 from dispatcher.market.travel.roads import check_roads
-from geo.travel.roads.model import Roads
+from geo.travel.roads.model import Roads, RouteQuery
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -274,6 +274,10 @@ class Market:
     def problem(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
         """Return the round to solve now, or None if no job waits or no courier is free."""
         return rounds.open_round(self.state, moved, now_us, set_aside)
+
+    def pickup_queries(self, round_: Round, assignment: Assignment) -> list[RouteQuery]:
+        """Return the legs to ask the router for before ``settle``. The offers show the answers that have come."""
+        return rounds.pickup_queries(self.state, round_, assignment)
 
     def settle(
         self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None

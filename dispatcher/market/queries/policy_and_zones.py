@@ -49,6 +49,11 @@ def zones_version(market: Market) -> int:
     return market.state.zones_sequence
 
 
+def used_roads(market: Market) -> bool:
+    """Return whether the log says that the market has a table of roads."""
+    return bool(market.state.roads_digest)
+
+
 def zones_geojson(market: Market) -> str:
     """Return the GeoJSON document of the zones in force; empty without zones."""
     return market.state.zones_geojson

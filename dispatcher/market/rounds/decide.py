@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from itertools import compress
+from itertools import chain, compress
 from math import inf
 
 import numpy as np
@@ -21,9 +21,10 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.stops import key_of
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
-from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, withdrawal
+from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, pickup_query, withdrawal
 from dispatcher.market.rounds.problem import Round, problem_of, revisable, supply, with_offered, with_overdue
 from dispatcher.market.rounds.state import QueuedJob
+from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -147,6 +148,13 @@ def settle_round(
             reason.not_offered_decision_id = drafts.new_id("not offered", offer_events[0])
         if len(offered) > 1:
             join(offer_events)
+
+
+def pickup_queries(state: MarketState, round_: Round, assignment: Assignment) -> list[RouteQuery]:
+    """Return the legs to pickups that the offers of a solved round would show by the router's answer."""
+    possible = [edge for edge in chosen_edges(round_, assignment) if still_possible(state, round_, assignment, edge)]
+    edges = chain(possible, *wave_edges(state, round_, assignment, possible).values())
+    return [query for edge in edges if (query := pickup_query(state, round_, assignment, edge))]
 
 
 def chosen_edges(round_: Round, assignment: Assignment) -> list[int]:

@@ -12,15 +12,17 @@ from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.loads import largest_load
 from dispatcher.market.jobs.schedule import schedule
-from dispatcher.market.jobs.stops import is_expected, keys_of, plan_stop, ready_us, stops_of
+from dispatcher.market.jobs.stops import FIRST, is_expected, keys_of, plan_stop, ready_us, stops_of
 from dispatcher.market.payments.cash import cash_due
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
-from dispatcher.market.travel.roads import courier_legs_us
+from dispatcher.market.travel.roads import courier_legs_us, routed_pickup
+from dispatcher.market.travel.speeds import profile_of
 from dispatcher.money.prices import surge_of
 from dispatcher.money.tariffs import saturated
 from geo.positions.cells import area_cell
 from geo.travel.models import Planar
+from geo.travel.roads.model import RouteQuery
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -55,11 +57,31 @@ def fill_offer(
     number = round_.numbers.item(candidates.courier.item(edge))
     offer.courier_id = state.columns.ids[number]
     fill_reserved_pickup(offer, state, number)
-    offer.pickup_distance_metres = round(min(candidates.metres.item(edge), LONGEST_PICKUP_M))
-    set_span(offer.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
-    _fill_plan(offer, state, round_, assignment, edge, jobs)
+    query = pickup_query(state, round_, assignment, edge)
+    routed = query and routed_pickup(state, query, offer.courier_id, round_.as_of_us)
+    metres, seconds = routed or (candidates.metres.item(edge), candidates.seconds.item(edge))
+    offer.pickup_distance_metres = round(min(metres, LONGEST_PICKUP_M))
+    set_span(offer.pickup_duration, rounded_us(seconds * SECOND))
+    if routed or candidates.routes is None:
+        starts_in_s = round_.problem.couriers.starts_in_s.item(candidates.courier.item(edge))
+        _fill_direct_plan(offer, state, jobs[0], round_.as_of_us, starts_in_s + seconds)
+    else:
+        _fill_plan(offer, round_, assignment, edge, jobs)
     offer.round_sequence = round_sequence
     _fill_reason(offer.reason, round_, assignment, edge)
+
+
+def pickup_query(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> RouteQuery | None:
+    """Return the leg to the pickup of an edge, if there is a router and the courier would have this one job only."""
+    if not state.roads.router_profiles:
+        return None
+    couriers, courier = round_.problem.couriers, assignment.candidates.courier.item(edge)
+    job, *others = assignment.candidates.members(edge)
+    if others or courier in round_.plans:
+        return None
+    start = couriers.latitude.item(courier), couriers.longitude.item(courier)
+    profile = profile_of(state, state.columns.ids[round_.numbers.item(courier)])
+    return RouteQuery(start, state.visits(round_.job_ids[job])[FIRST].point, profile)
 
 
 def fill_alternatives(
@@ -131,14 +153,10 @@ def _area(state: MarketState, position: types_pb.Position) -> str:
     return area_cell(latitude, longitude)
 
 
-def _fill_plan(
-    offer: offer_pb.Offer, state: MarketState, round_: Round, assignment: Assignment, edge: int, jobs: list[job_pb.Job]
-) -> None:
+def _fill_plan(offer: offer_pb.Offer, round_: Round, assignment: Assignment, edge: int, jobs: list[job_pb.Job]) -> None:
     """Add all stops in order, with the times that the round expects."""
     routes = assignment.candidates.routes
-    if routes is None:
-        _fill_direct_plan(offer, state, round_, assignment, edge, jobs[0])
-        return
+    assert routes is not None, "a round without routes has only direct plans"
     accepted = round_.plans.get(assignment.candidates.courier.item(edge), ())
     new = [stop for job in jobs for stop in keys_of(job)]
     for code, moment_s in zip(*(column.tolist() for column in routes.of(edge)), strict=True):
@@ -146,14 +164,10 @@ def _fill_plan(
         offer.plan.append(plan_stop(stop, round_.as_of_us + rounded_us(moment_s * SECOND)))
 
 
-def _fill_direct_plan(
-    offer: offer_pb.Offer, state: MarketState, round_: Round, assignment: Assignment, edge: int, job: job_pb.Job
-) -> None:
-    """Add the stops of a single job, for a courier without others."""
-    couriers, courier = round_.problem.couriers, assignment.candidates.courier.item(edge)
-    arrival_s = couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
-    legs_us = courier_legs_us(state, job, offer.courier_id, round_.as_of_us)
-    times = schedule(state.visits(job.job_id), legs_us, round_.as_of_us + rounded_us(arrival_s * SECOND))
+def _fill_direct_plan(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, at_us: int, arrival_s: float) -> None:
+    """Add the stops of a single job, for a courier without others who reaches it ``arrival_s`` after ``at_us``."""
+    legs_us = courier_legs_us(state, job, offer.courier_id, at_us)
+    times = schedule(state.visits(job.job_id), legs_us, at_us + rounded_us(arrival_s * SECOND))
     offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
 
 

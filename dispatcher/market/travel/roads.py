@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from math import isinf
 from typing import NamedTuple
 
 from dispatcher.core.errors import InvalidField, PolicyError
@@ -51,6 +52,16 @@ def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile,
     has_table = roads.table is not None and uses_roads(state.travel)
     source = job_pb.TRIP_SOURCE_TABLE if has_table else job_pb.TRIP_SOURCE_STRAIGHT_LINE
     return MeasuredLeg(metres, seconds * (PROFILE_MPS.item(Profile.CAR) / PROFILE_MPS.item(profile)), source)
+
+
+def routed_pickup(state: MarketState, query: RouteQuery, courier_id: str, at_us: int) -> tuple[float, float] | None:
+    """Return the metres and seconds of a courier's leg by the router, or None unless it has a route from near there."""
+    route = state.roads.routes.get(query)
+    if route is None or isinf(route.metres) or route.start_off_m > street_distance_m(state.policy.travel):
+        return None
+    metres, seconds, _ = measured_leg(state, *query, at_us)
+    at_model_speed = PROFILE_MPS.item(query.profile) / PROFILE_MPS.item(Profile.CAR)
+    return metres, seconds * at_model_speed * pace_of(state, courier_id, at_us)
 
 
 def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us: int) -> list[int]:

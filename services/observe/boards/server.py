@@ -68,6 +68,25 @@ LOG = Row(
     ),
 )
 
+ROUTER = Row(
+    "Router",
+    (
+        lines("Router up", "1 while the router responds, by profile.", "short", each("gig_router_up", "{{profile}}")),
+        lines(
+            "Duration of routes",
+            "99 % of requests to a router end within this time.",
+            "s",
+            Query("histogram_quantile(0.99, sum by (le) (rate(gig_router_request_seconds_bucket[$__rate_interval])))"),
+        ),
+        lines(
+            "Prices by source",
+            "Quotes and placed jobs each second, by what measured their trip.",
+            "reqps",
+            Query(rate("gig_road_prices_total", "source"), "{{source}}"),
+        ),
+    ),
+)
+
 PROCESS = Row(
     "Process",
     (
@@ -103,5 +122,5 @@ SERVER = Board(
     "gig-service",
     "Server",
     "Calls, the log, and the server process.",
-    (CALLS, LOG, PROCESS),
+    (CALLS, LOG, ROUTER, PROCESS),
 )

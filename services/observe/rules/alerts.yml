@@ -167,6 +167,15 @@ groups:
           people: "Clients wait longer, and couriers drive further than necessary."
           action: "The solver fails or is too slow: see gig_round_stage_seconds. Raise solve_limit, or lower candidates_per_job."
           page: *page
+      - alert: RouterDown
+        expr: avg_over_time(gig_router_up[5m]) < 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.market }}: the router of the profile {{ $labels.profile }} is down or slow"
+          people: "Fares and pay rest on estimated distances and times."
+          action: "ListAttention and the server's log say why. Start your own router again, or give it more cores."
+          page: *page
       - alert: ItemsSetAside
         expr: gig_attention_items{kind="quarantined"} > 0
         for: 5m

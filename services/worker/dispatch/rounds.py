@@ -30,6 +30,9 @@ MAX_STRANDED = 50
 MAX_ROUNDS = 6
 # Time limit of a search for failing items, in wall seconds. Items that it has not checked by then miss one round.
 SEARCH_LIMIT_S = 5.0
+# A solved round asks the router for this many legs to pickups, and waits this many wall seconds. More would delay
+# quotes. The other offers show the times by which the round has chosen.
+MAX_PICKUPS, PICKUPS_LIMIT_S = 50, 0.1
 
 
 class Rounds:
@@ -71,6 +74,8 @@ class Rounds:
             self._last_round.record((), waiting, opened_us)
             return NOTHING
         assignment = await self._solve(round_)
+        if (router := self._served.routes.router) is not None:
+            await router.fetch(memory.market.pickup_queries(round_, assignment)[:MAX_PICKUPS], PICKUPS_LIMIT_S)
         if self._memory().generation != memory.generation or not self._served.accepting:
             return NOTHING
         failing: list[SetAside] = []

@@ -58,7 +58,8 @@ class Ticks:
                 continue
             with self._going_on(loop):
                 if work is Chore.DUE:
-                    await self._meet_deadlines(now)
+                    await self._served.routes.with_answers(partial(self._meet_deadlines, now))
+                    now = max(now, self._served.market.time_us)  # commands go on during a wait
                 elif self._memory().driver.is_due(work, now):
                     self._carry_out(loop, self._memory().driver.decisions(work, self._memory().live_positions, now))
         self._memory().driver.end_step(now)
@@ -116,16 +117,16 @@ class Ticks:
 
     # --- deadlines
 
-    async def _meet_deadlines(self, now: int) -> None:
-        """Decide the deadlines that are due. Set aside those that fail."""
-        quarantine = self._quarantine
+    async def _meet_deadlines(self, now: int, may_wait: bool) -> None:
+        """Decide the deadlines that are due. Set aside those that fail. The jobs of series can wait for the router."""
+        quarantine, now = self._quarantine, max(now, self._served.market.time_us)
         if quarantine.incidents:
             quarantine.keep_only(self._due(now))
         left_out = quarantine.paused()
         if not self._memory().driver.is_due(Chore.DUE, now, left_out):
             return
         try:
-            events = self._decide_due(now, left_out)
+            events = self._served.routes.decided(partial(self._decide_due, now, left_out), may_wait)
         except DispatchError:
             raise
         except Exception:  # a damaged subject can raise any exception

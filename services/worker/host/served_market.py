@@ -9,6 +9,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from time import monotonic
 from typing import TypeVar
 
@@ -27,6 +28,7 @@ from services.worker.host.applied_event import applied
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
 from services.worker.host.readiness import Readiness
+from services.worker.host.routes import Routes
 from services.worker.host.tasks import Activity
 from services.worker.positions.positions import Positions
 
@@ -95,9 +97,10 @@ class ServedMarket:
         failures: Failures,
         clock: MarketClock,
         activity: Activity,
+        routes: Routes,
     ) -> None:
         self.market_id, self.database = database.store.market_id, database
-        self.clock, self.positions = clock, positions
+        self.clock, self.positions, self.routes = clock, positions, routes
         self.past_jobs = asyncio.Lock()
         self._memory, self._readiness, self._eraser = memory, readiness, eraser
         self._failures, self._activity = failures, activity
@@ -135,12 +138,13 @@ class ServedMarket:
         A repeated request changes nothing and returns a view of the present market. Raises the DispatchError that
         refuses the command, MarketUnavailable, and Exhausted after too many wrong codes for a job.
         """
+        carry_out = partial(self._carry_out, command, view)
         if isinstance(command, commands.ReportProgress) and command.progress.code:
             with self._wrong_codes.attempt(command.courier_id, command.progress.job_id):
-                return await self._carry_out(command, view)
-        return await self._carry_out(command, view)
+                return await self.routes.with_answers(carry_out)
+        return await self.routes.with_answers(carry_out)
 
-    async def _carry_out(self, command: commands.Command, view: Callable[[Market], T]) -> T:
+    async def _carry_out(self, command: commands.Command, view: Callable[[Market], T], may_wait: bool) -> T:
         await self._readiness.confirm()
         await self._readiness.wait_until_resumed()
         self._readiness.check()
@@ -150,7 +154,7 @@ class ServedMarket:
         for events in memory.market.preparations(command, self.clock.now()):
             self._apply_for(command, events)
         try:
-            events = memory.market.decide(command, self.clock.now())
+            events = self.routes.decided(partial(memory.market.decide, command, self.clock.now()), may_wait)
         except DispatchError:
             # The refusal may rest on events that are not durable yet, and could still be lost.
             await memory.writer.wait_until_durable(memory.market.sequence)
@@ -177,6 +181,12 @@ class ServedMarket:
         result = view(memory.market)
         await memory.writer.wait_until_durable(memory.market.sequence)
         return result
+
+    async def read_with_routes(self, view: Callable[[Market], T]) -> T:
+        """Return what ``read`` does, for a view that measures trips. It can run again after a wait for the router."""
+        return await self.routes.with_answers(
+            lambda may_wait: self.read(lambda market: self.routes.decided(partial(view, market), may_wait))
+        )
 
     def preview(self, command: commands.Command) -> Sequence[events_pb.Event]:
         """Return the events that a command would cause now, or raise the error that refuses it. Changes nothing.
@@ -229,6 +239,7 @@ class ServedMarket:
         if done:
             memory.writer.add(done)
             self._activity.note_events()
+            self.routes.count_prices(events)
 
     def pause_left_s(self, command: commands.Command) -> float:
         """Return the wall seconds for which the person's commands of this kind are refused, or 0."""

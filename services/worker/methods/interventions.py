@@ -308,7 +308,7 @@ async def _preview(served: ServedMarket, call: Call[pb.BatchInterveneRequest], i
 
     try:
         command = await with_past_job(served, command_of(served, call, call.request.kind, item_id, None))
-        return await served.read(lambda _market: decided(command))
+        return await served.read_with_routes(lambda _market: decided(command))
     except DispatchError as error:
         return _refused(item_id, error)
 

@@ -28,6 +28,7 @@ from services.worker.views.attention_sources import (
     long_waits,
     postponed_erasures,
     reviews_due,
+    routers_down,
     stale_rounds,
 )
 
@@ -91,6 +92,7 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     yield from reviews_due(sources)
     yield from postponed_erasures(sources)
     yield from stale_rounds(sources)
+    yield from routers_down(sources)
 
 
 def _stuck_jobs(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
@@ -193,9 +195,10 @@ URGENCY = complete(
         pb.ATTENTION_KIND_STUCK_JOB: 4,
         pb.ATTENTION_KIND_LATE_JOB: 5,
         pb.ATTENTION_KIND_LONG_WAIT: 6,
-        pb.ATTENTION_KIND_REVIEW_DUE: 7,
-        pb.ATTENTION_KIND_POSTPONED_ERASURE: 8,
-        pb.ATTENTION_KIND_STALE_POSITION: 9,
+        pb.ATTENTION_KIND_ROUTER_DOWN: 7,
+        pb.ATTENTION_KIND_REVIEW_DUE: 8,
+        pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,
+        pb.ATTENTION_KIND_STALE_POSITION: 10,
     },
     numbers_of(pb.AttentionKind),
     "urgency of the kinds of attention items",

@@ -139,7 +139,7 @@ class FiringAlerts:
         )
 
 
-# --- Reviews, erasures and rounds
+# --- Reviews, erasures, rounds and routers
 
 # Rounds are stale if none has run for this many wall seconds and for this many batch windows.
 STALE_AFTER_S, STALE_WINDOWS = 30.0, 10
@@ -213,6 +213,25 @@ def stale_rounds(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
             "server if it does not recover."
         ),
     )
+
+
+def routers_down(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield an item for each server of the market's router that is down."""
+    served, router = sources.served, sources.served.routes.router
+    estimate = "straight lines" if served.routes.roads.table is None else "the table of travel times"
+    for server in () if router is None else router.servers:
+        if server.problem:
+            down_us = round((monotonic() - server.down_since_s) * served.clock.speed * SECOND)
+            yield pb.AttentionItem(
+                id=served.market.derived_id("router down", server.name),
+                kind=pb.ATTENTION_KIND_ROUTER_DOWN,
+                subject=server.name,
+                since=timestamp((served.clock.now() - down_us) // SECOND * SECOND),
+                sentence=(
+                    f"The router {server.name} {server.problem}. The market goes on: it prices new jobs by {estimate}, "
+                    "and marks them. It uses the router again as soon as it responds."
+                ),
+            )
 
 
 # --- Late and waiting jobs

@@ -126,6 +126,11 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         [f"gig_solver_fallbacks_total{{{M}}} 0+1x300"],
         [f"gig_solver_fallbacks_total{{{M}}} 3+0x300"],
     ),
+    "RouterDown": (
+        30,
+        [f'gig_router_up{{{M}, profile="car"}} 0+0x300'],
+        [f'gig_router_up{{{M}, profile="car"}} 1+0x300'],
+    ),
     "ItemsSetAside": (
         30,
         [f'gig_attention_items{{{M}, kind="quarantined"}} 1+0x300'],

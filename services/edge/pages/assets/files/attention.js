@@ -6,11 +6,11 @@ import { addressOf, choose } from "/assets/address.js";
 const KINDS = {
   stale_rounds: { urgent: true }, quarantined: { urgent: true }, alert: { urgent: true }, lost_contact: { about: "job", urgent: true },
   stuck_job: { about: "job", urgent: true }, late_job: { about: "job", urgent: true }, long_wait: { about: "job", urgent: true },
-  review_due: { about: "review" }, postponed_erasure: { about: "account" }, stale_position: { about: "courier" },
+  router_down: {}, review_due: { about: "review" }, postponed_erasure: { about: "account" }, stale_position: { about: "courier" },
 };
 const NAMES = {
   stale_rounds: "no matching rounds", quarantined: "set aside after an error", alert: "firing alert", lost_contact: "job without contact to the courier",
-  stuck_job: "stuck job", late_job: "late job", long_wait: "long wait", review_due: "review due", postponed_erasure: "erasure that waits", stale_position: "courier with an old position",
+  router_down: "router down or slow", stuck_job: "stuck job", late_job: "late job", long_wait: "long wait", review_due: "review due", postponed_erasure: "erasure that waits", stale_position: "courier with an old position",
 };
 const SHOWN = 8, TITLE = document.title;
 const rows = new Map();

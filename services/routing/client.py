@@ -1,0 +1,135 @@
+"""Ask an OSRM or Valhalla server for routes over HTTP. Both respond in OSRM's format."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import AbstractAsyncContextManager
+from enum import StrEnum
+from math import inf
+from typing import Any
+
+import aiohttp
+from yarl import URL
+
+from geo.travel.models import Profile
+from geo.travel.roads.model import Route, RouteQuery
+from geo.units import Point
+from services.runtime.logs import redact_error
+
+# Wall seconds for one request, including its wait for a free connection.
+LIMIT_S = 1.0
+# The most requests in progress at one server.
+CONNECTIONS = 16
+# osrm-routed closes a connection that is idle for 5 s. The client closes it first.
+KEEP_ALIVE_S = 3.0
+
+OSRM_PROFILES = {Profile.CAR: "driving", Profile.BICYCLE: "cycling", Profile.FOOT: "walking"}
+VALHALLA_COSTINGS = {Profile.CAR: "auto", Profile.BICYCLE: "bicycle", Profile.FOOT: "pedestrian"}
+# The codes of a router that works, but has no route between two places.
+NO_ROUTE = ("NoRoute", "NoSegment", "DistanceExceeded")
+# Any router responds to this query at once, and it reveals nobody's position.
+PROBE = RouteQuery((0.0, 0.0), (0.0, 0.0), Profile.CAR)
+
+Responding = AbstractAsyncContextManager[aiohttp.ClientResponse]
+
+
+class Kind(StrEnum):
+    OSRM = "OSRM"
+    VALHALLA = "Valhalla"
+
+
+class RouterError(RuntimeError):
+    """A router has failed. The message completes "the router ...", and holds neither positions nor a password."""
+
+
+class NotUnderstood(RouterError):
+    """A server has responded, but not as a router of the expected kind."""
+
+
+def new_session() -> aiohttp.ClientSession:
+    """Return the connections that all routers of a process share. Call it in a running event loop."""
+    connector = aiohttp.TCPConnector(limit=0, limit_per_host=CONNECTIONS, keepalive_timeout=KEEP_ALIVE_S)
+    return aiohttp.ClientSession(connector=connector, timeout=aiohttp.ClientTimeout(total=LIMIT_S))
+
+
+class RouterClient:
+    """The client of one server. ``url`` may hold a password, and a query with a key. All methods raise RouterError."""
+
+    def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
+        self.url, self.kind = url, Kind.OSRM
+        self._session = session
+
+    async def probe(self) -> None:
+        """Check that the server responds, and find out its kind."""
+        expected = self.kind
+        try:
+            await self._ask(PROBE, expected)
+        except NotUnderstood:
+            other = Kind.OSRM if expected is Kind.VALHALLA else Kind.VALHALLA
+            await self._ask(PROBE, other)
+            self.kind = other
+
+    async def route(self, query: RouteQuery) -> Route:
+        """Return the route of a leg. An end that the router cannot move to a street is infinitely far from one."""
+        if (found := await self._ask(query, self.kind)) is not None:
+            return found[0]
+        # Without a route, a router does not say which end is the cause.
+        ends = [await self._ask(RouteQuery(end, end, query.profile), self.kind) for end in (query.start, query.end)]
+        return Route(inf, inf, *(inf if end is None else end[0].start_off_m for end in ends))
+
+    async def line(self, query: RouteQuery) -> list[Point]:
+        """Return the points along the route of a leg; none if there is no route."""
+        found = await self._ask(query, self.kind, with_line=True)
+        return [] if found is None else found[1]
+
+    async def _ask(self, query: RouteQuery, kind: Kind, *, with_line: bool = False) -> tuple[Route, list[Point]] | None:
+        """Return a route and its points, or None if there is no route."""
+        send = self._to_osrm if kind is Kind.OSRM else self._to_valhalla
+        try:
+            async with send(query, with_line) as response:
+                try:
+                    return read_response(await response.json(content_type=None), with_line)
+                except (ValueError, LookupError, TypeError, AttributeError):
+                    text = f"does not respond as OSRM or Valhalla do (HTTP status {response.status})"
+                    raise NotUnderstood(text) from None
+        except TimeoutError:
+            raise RouterError(f"does not respond within {LIMIT_S:g} s") from None
+        except (aiohttp.ClientError, OSError, ValueError) as error:  # their texts can hold the URL
+            raise RouterError(f"cannot be reached ({redact_error(error)})") from None
+
+    def _to_osrm(self, query: RouteQuery, with_line: bool) -> Responding:
+        places = ";".join(f"{longitude:.6f},{latitude:.6f}" for latitude, longitude in (query.start, query.end))
+        options = {"overview": "full" if with_line else "false", "geometries": "geojson", "generate_hints": "false"}
+        url = self._url_of(f"route/v1/{OSRM_PROFILES[query.profile]}/{places}")
+        return self._session.get(url, params=options, allow_redirects=False)
+
+    def _to_valhalla(self, query: RouteQuery, with_line: bool) -> Responding:
+        # An address lies on the street above a tunnel.
+        above = {"search_filter": {"exclude_tunnel": True}}
+        request = {
+            "locations": [{"lat": latitude, "lon": longitude} | above for latitude, longitude in query[:2]],
+            "costing": VALHALLA_COSTINGS[query.profile],
+            "directions_type": "none",
+            "format": "osrm",
+            "shape_format": "geojson" if with_line else "no_shape",
+        }
+        return self._session.post(self._url_of("route"), json=request, allow_redirects=False)
+
+    def _url_of(self, path: str) -> URL:
+        base = URL(self.url)
+        return base.joinpath(path).with_query(base.query)
+
+
+def read_response(response: Mapping[str, Any], with_line: bool) -> tuple[Route, list[Point]] | None:
+    """Return the route in a response and its points, or None if the router has found no route.
+
+    Raises ValueError, LookupError, TypeError or AttributeError for a response of another form.
+    """
+    if response["code"] in NO_ROUTE:
+        return None
+    found, (start, end) = response["routes"][0], response["waypoints"]
+    route = Route(*map(float, (found["distance"], found["duration"], start["distance"], end["distance"])))
+    if not all(0 <= number < inf for number in route):
+        raise ValueError("a distance or duration is not a length")
+    points = found["geometry"]["coordinates"] if with_line else ()
+    return route, [(float(latitude), float(longitude)) for longitude, latitude in points]

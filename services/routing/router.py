@@ -1,0 +1,162 @@
+"""The routers of a process. Each has a server for each profile, and keeps their recent answers for its markets."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from time import monotonic
+from typing import Any
+from urllib.parse import urlsplit
+
+import aiohttp
+from prometheus_client import Histogram
+
+from geo.travel.models import Profile
+from geo.travel.roads.files import folder_of
+from geo.travel.roads.model import Route, RouteQuery
+from geo.units import Point
+from services.local.osrm import graph_of
+from services.routing.client import Kind, RouterClient, new_session
+from services.routing.servers import OwnServer, WatchedServer
+
+# The most answers that a router keeps, and for how many wall seconds. They hold positions, and maps change.
+MOST_ROUTES, KEEP_S = 20_000, 600.0
+FORGET_EVERY_S = 60.0
+# Wall seconds that the start of a market waits for its router.
+START_S = 10.0
+# In a URL, this stands for the name of a profile.
+PLACEHOLDER = "{profile}"
+
+
+@dataclass(frozen=True, slots=True)
+class RouterConfig:
+    """The server at ``url``, or else our own OSRM for the ``profiles`` of the prepared road ``network``."""
+
+    url: str = ""
+    network: Path | None = None
+    profiles: tuple[Profile, ...] = ()
+
+
+class Router:
+    """Asks the server of each profile, unless it is down. ``routes``: the recent answers.
+
+    If one server stands for all profiles, it serves them all only if it is Valhalla. One osrm-routed has one profile.
+    """
+
+    def __init__(self, servers: Mapping[Profile, WatchedServer]) -> None:
+        self.routes: dict[RouteQuery, Route] = {}
+        self._by_profile = servers
+        self.servers = tuple(dict.fromkeys(servers.values()))
+        # When each answer came, in monotonic seconds, the oldest first.
+        self._answered: deque[tuple[float, RouteQuery]] = deque()
+        self._asking: dict[RouteQuery, asyncio.Task[None]] = {}
+
+    @property
+    def profiles(self) -> tuple[Profile, ...]:
+        """The profiles that the router serves when it is up, ascending."""
+        is_one_osrm = len(self.servers) < len(self._by_profile) and self.servers[0].client.kind is Kind.OSRM
+        return (Profile.CAR,) if is_one_osrm else tuple(self._by_profile)
+
+    def is_up(self, profile: Profile) -> bool:
+        """Return whether the router is asked for routes of a profile now."""
+        return profile in self.profiles and self._by_profile[profile].is_up
+
+    async def wait_until_checked(self) -> None:
+        """Wait until each server is up or down, at most START_S."""
+        checks = asyncio.gather(*(server.checked.wait() for server in self.servers))
+        try:
+            await asyncio.wait([checks], timeout=START_S)
+        finally:
+            checks.cancel()
+
+    async def fetch(self, queries: Iterable[RouteQuery], limit_s: float) -> bool:
+        """Add the answers to ``routes``, and wait for them at most ``limit_s`` wall seconds.
+
+        Return whether all have come. Later answers are still added.
+        """
+        wanted = [query for query in queries if query not in self.routes and self.is_up(query.profile)]
+        for query in wanted:
+            if query not in self._asking:
+                self._asking[query] = asyncio.create_task(self._ask(query))
+        if wanted:
+            await asyncio.wait([self._asking[query] for query in wanted], timeout=limit_s)
+        return all(query in self.routes for query in wanted)
+
+    async def line(self, query: RouteQuery) -> Sequence[Point]:
+        """Return the points along the route of a leg; none if the router has no route or fails."""
+        if not self.is_up(query.profile):
+            return ()
+        return await self._by_profile[query.profile].ask(lambda client: client.line(query)) or ()
+
+    async def forget_old_routes(self) -> None:
+        """Remove old answers until cancelled."""
+        while True:
+            await asyncio.sleep(FORGET_EVERY_S)
+            self._forget()
+
+    async def _ask(self, query: RouteQuery) -> None:
+        try:
+            route = await self._by_profile[query.profile].ask(lambda client: client.route(query))
+        finally:
+            del self._asking[query]
+        if route is not None:
+            self.routes[query] = route
+            self._answered.append((monotonic(), query))
+            self._forget()
+
+    def _forget(self) -> None:
+        answered, oldest_s = self._answered, monotonic() - KEEP_S
+        while answered and (len(answered) > MOST_ROUTES or answered[0][0] < oldest_s):
+            del self.routes[answered.popleft()[1]]
+
+
+class Routers:
+    """Starts each router once, for all markets that use it.
+
+    ``start``: runs work as a task, and cancels it when the process stops. ``seconds``: the duration of requests.
+    """
+
+    def __init__(self, start: Callable[[Coroutine[Any, Any, None]], object], seconds: Histogram) -> None:
+        self._start, self._seconds = start, seconds
+        self._routers: dict[RouterConfig, Router] = {}
+        self._session: aiohttp.ClientSession | None = None
+
+    def of(self, config: RouterConfig) -> Router:
+        """Return a router, and start it if it is new. Call it in a running event loop."""
+        if config not in self._routers:
+            router = self._routers[config] = Router(self._servers(config))
+            for server in router.servers:
+                self._start(server.run())
+            self._start(router.forget_old_routes())
+        return self._routers[config]
+
+    def _servers(self, config: RouterConfig) -> dict[Profile, WatchedServer]:
+        if config.network is not None:
+            return {profile: self._own(config.network, profile) for profile in config.profiles}
+        if PLACEHOLDER not in config.url:
+            return dict.fromkeys(Profile, self._at(config.url))
+        profiles = config.profiles or Profile
+        return {profile: self._at(config.url.replace(PLACEHOLDER, profile.name.lower())) for profile in profiles}
+
+    def _own(self, network: Path, profile: Profile) -> OwnServer:
+        name = f"osrm-routed of {network.name} ({profile.name.lower()})"
+        return OwnServer(name, self._client(""), self._seconds, graph_of(folder_of(network), profile))
+
+    def _at(self, url: str) -> WatchedServer:
+        parts = urlsplit(url)
+        name = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"  # without password and key
+        return WatchedServer(name, self._client(url), self._seconds)
+
+    def _client(self, url: str) -> RouterClient:
+        if self._session is None:
+            self._session = new_session()
+            self._start(_close_at_the_end(self._session))
+        return RouterClient(self._session, url)
+
+
+async def _close_at_the_end(session: aiohttp.ClientSession) -> None:
+    async with session:
+        await asyncio.Event().wait()

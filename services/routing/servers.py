@@ -1,0 +1,163 @@
+"""Watch one routing server: stop asking it after failures, look for its return, and tell the operator both.
+
+The server is one that the operator runs, or an osrm-routed that this process starts and restarts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import subprocess
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryFile
+from time import monotonic
+from typing import TypeVar
+
+from prometheus_client import Histogram
+
+from geo.travel.roads.files import RoadsError
+from services.local import osrm
+from services.local.nats import HOST, free_port
+from services.routing.client import RouterClient, RouterError
+from services.runtime.logs import redact_error
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+# --- Any server
+
+# A server is down after this many failed requests in a row.
+FAILURES = 3
+# Wall seconds between two probes: of a server that is down, and of one that is up.
+PROBE_DOWN_S, PROBE_UP_S = 2.0, 10.0
+
+
+class WatchedServer:
+    """A routing server and its health. ``name``: for the operator, without a password. ``seconds``: of its requests.
+
+    ``is_up``: whether it is asked. ``problem``: why it is down; it completes "the router ...", and is empty before the
+    first probe. ``down_since_s``: monotonic seconds. ``checked``: set once it has been up or down.
+    """
+
+    def __init__(self, name: str, client: RouterClient, seconds: Histogram) -> None:
+        self.name, self.client, self._seconds = name, client, seconds
+        self.is_up, self.problem, self.down_since_s = False, "", monotonic()
+        self.checked = asyncio.Event()
+        self._failures, self._failed = 0, asyncio.Event()
+
+    async def ask(self, request: Callable[[RouterClient], Awaitable[T]]) -> T | None:
+        """Return the result of a request, or None if it fails."""
+        try:
+            with self._seconds.time():
+                result = await request(self.client)
+        except RouterError as error:
+            self._failures += 1
+            self._failed.set()
+            if self._failures >= FAILURES:
+                self._mark_down(str(error))
+            return None
+        self._failures = 0
+        return result
+
+    async def run(self) -> None:
+        """Probe the server until cancelled: from time to time, and at once after a failure."""
+        while True:
+            self._failed.clear()
+            try:
+                await self.client.probe()
+            except RouterError as error:
+                self._mark_down(str(error))
+            else:
+                self._mark_up()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(PROBE_UP_S):
+                        await self._failed.wait()
+            if not self.is_up:
+                await asyncio.sleep(PROBE_DOWN_S)
+
+    def _mark_up(self) -> None:
+        if self.problem:
+            log.info("the router %s is back after %.0f s", self.name, monotonic() - self.down_since_s)
+        elif not self.is_up:
+            log.info("the router %s is ready (%s)", self.name, self.client.kind)
+        if not self.is_up:
+            self._failures = 0
+        self.is_up, self.problem = True, ""
+        self.checked.set()
+
+    def _mark_down(self, problem: str) -> None:
+        if not self.problem:
+            self.down_since_s = monotonic()
+            log.warning("the router %s %s; until it is back, prices rest on estimates and say so", self.name, problem)
+        self.is_up, self.problem = False, problem
+        self.checked.set()
+
+
+# --- Our own osrm-routed
+
+# Wall seconds before osrm-routed starts again. The pause doubles while it ends within the longest one.
+FIRST_PAUSE_S, LONGEST_PAUSE_S = 0.5, 30.0
+# Wall seconds for which osrm-routed may run without responding. Then it is killed and started again.
+FROZEN_S = 30.0
+CHECK_EVERY_S = 0.1
+
+
+class OwnServer(WatchedServer):
+    """An osrm-routed for the files of one profile. ``graph``: their path."""
+
+    def __init__(self, name: str, client: RouterClient, seconds: Histogram, graph: Path) -> None:
+        super().__init__(name, client, seconds)
+        self._graph = graph
+
+    async def run(self) -> None:
+        """Keep osrm-routed running until cancelled, and then end it. It ends with this thread in any case."""
+        pause_s = FIRST_PAUSE_S
+        while True:
+            began_s = monotonic()
+            try:
+                problem = f"has ended: {await self._run_once(osrm.find_osrm() or await _installed())}"
+            except RoadsError as error:
+                problem = f"cannot start: {error}"
+            except (OSError, subprocess.SubprocessError) as error:
+                problem = f"cannot start: {redact_error(error)}"
+            if self.problem and self.problem != problem:
+                log.warning("the router %s %s", self.name, problem)
+            self._mark_down(problem)
+            if monotonic() - began_s > LONGEST_PAUSE_S:
+                pause_s = FIRST_PAUSE_S
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+
+    async def _run_once(self, programs: osrm.Osrm) -> str:
+        """Run osrm-routed and probe it until it ends or freezes. Return why it has ended."""
+        port = free_port()
+        self.client.url = f"http://{HOST}:{port}"
+        with TemporaryFile() as output, osrm.start_routed(programs, self._graph, port, output) as process:
+            probes: asyncio.Task[None] | None = None
+            responded_s = monotonic()
+            try:
+                while process.poll() is None:
+                    if probes is None or self.is_up:  # reading large files takes long
+                        responded_s = monotonic()
+                    if probes is None and osrm.accepts(port):
+                        probes = asyncio.create_task(super().run())
+                    if monotonic() > responded_s + FROZEN_S:
+                        return f"it did not respond for {FROZEN_S:g} s"
+                    await asyncio.sleep(CHECK_EVERY_S)
+            finally:
+                process.kill()
+                if probes is not None:
+                    probes.cancel()
+            output.seek(0)
+            return osrm.failure_text(process.returncode, output.read())
+
+
+@cache
+def _installed() -> asyncio.Future[osrm.Osrm]:
+    """Install OSRM, once in a process. Awaiting the result raises RoadsError."""
+    log.info("installing OSRM %s", osrm.VERSION)
+    return asyncio.ensure_future(asyncio.to_thread(osrm.install_osrm))

@@ -1,0 +1,91 @@
+"""Give a market the router's answers: note the legs that a decision lacks, fetch them, and decide again.
+
+The market is pure, so a decision that lacks a leg changes nothing and can be dropped. Without an answer in time, the
+market measures the leg by its table or by the straight line, and the job says so.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable
+from time import monotonic
+from typing import TypeVar
+
+from dispatcher.core.errors import DispatchError
+from geo.travel.roads.model import Roads, RoadTimes, RouteQuery
+from gig.v1 import events_pb2 as events_pb
+from services.routing.router import Router
+
+T = TypeVar("T")
+
+# Wall seconds that one decision waits for the router in all.
+WAIT_S = 1.0
+# The most waits of one decision. An answer can lead the decision to further legs.
+MOST_WAITS = 4
+
+
+class RoutesMissing(BaseException):
+    """A decision lacks legs that the router can measure. Handlers of failed decisions must not catch this."""
+
+    def __init__(self, queries: Iterable[RouteQuery]) -> None:
+        super().__init__()
+        self.queries = queries
+
+
+class Routes:
+    """The roads of a served market, and its router if it has one.
+
+    ``prices``: how many quotes and jobs were priced on roads, by their TripSource.
+    """
+
+    def __init__(self, table: RoadTimes | None, router: Router | None) -> None:
+        self.router = router
+        self.roads = Roads(table) if router is None else Roads(table, router.profiles, router.routes)
+        self.prices: Counter[int] = Counter()
+
+    async def with_answers(self, attempt: Callable[[bool], Awaitable[T]]) -> T:
+        """Return the result of ``attempt(may_wait)``. Repeat it after each wait for the router.
+
+        The attempt passes ``may_wait`` to ``decided``. It must check again all that can change during a wait.
+        """
+        if self.router is not None:
+            until_s = None
+            for _ in range(MOST_WAITS):
+                try:
+                    return await attempt(True)
+                except RoutesMissing as missing:
+                    queries = missing.queries
+                until_s = until_s or monotonic() + WAIT_S
+                if not await self.router.fetch(queries, until_s - monotonic()):
+                    break
+        return await attempt(False)
+
+    def decided(self, decide: Callable[[], T], may_wait: bool) -> T:
+        """Return ``decide()``, which changes nothing. Raise RoutesMissing if it lacks legs and ``may_wait``."""
+        roads, router = self.roads, self.router
+        if router is None or not may_wait:
+            return decide()
+        roads.router_profiles = router.profiles  # they are known once the router has responded
+        noted: set[RouteQuery] = set()
+        roads.missing = noted
+        try:
+            result = decide()
+        except DispatchError:  # the router may know a route or a street that the table does not
+            _raise_if_missing(router, noted)
+            raise
+        finally:
+            roads.missing = None
+        _raise_if_missing(router, noted)
+        return result
+
+    def count_prices(self, events: Iterable[events_pb.Event]) -> None:
+        """Count the quotes and jobs that the events make."""
+        if self.router is not None:
+            for event in events:
+                if (kind := event.WhichOneof("body")) in ("job_quoted", "job_placed"):
+                    self.prices[getattr(event, kind).job.trip_source] += 1
+
+
+def _raise_if_missing(router: Router, noted: Iterable[RouteQuery]) -> None:
+    if queries := [query for query in noted if router.is_up(query.profile)]:
+        raise RoutesMissing(queries)

@@ -1,0 +1,112 @@
+"""A served market asks its router before it decides, and goes on without it."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, MarketUnavailable, WrongState
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market import queries
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import series_pb2 as series_pb
+from services.worker.views.attention import rare_items
+from tests.support.broken import BrokenMarket, broken_market
+from tests.support.kit import HERE, call_by, north, spec, stop
+from tests.support.river import RiverTown
+from tests.support.valhalla import METRES, SECONDS, valhalla
+
+DAY_S = 86_400
+
+
+async def place(market: BrokenMarket, job_id: str = "job", **more: object) -> job_pb.Job:
+    command = commands.PlaceJob(request=call_by("ann", job_id), job_id=job_id, client_id="ann", spec=spec(**more))
+    return await market.host.served.submit(command, lambda market: queries.job(market, job_id))
+
+
+@pytest.mark.parametrize(
+    ("table", "estimate"), [(None, job_pb.TRIP_SOURCE_STRAIGHT_LINE), (RiverTown(), job_pb.TRIP_SOURCE_TABLE)]
+)
+async def test_the_router_prices_jobs_and_without_it_they_are_marked_and_reported(pool, table, estimate) -> None:
+    async with valhalla() as (server, router), broken_market(pool, table=table, router=router) as market:
+        job = await place(market, stops=[stop(north(300))])
+        assert (job.trip_source, job.trip_distance_metres) == (job_pb.TRIP_SOURCE_ROUTER, 2 * METRES)
+        server.failure = "down"
+        assert (await place(market, "next", stops=[stop(north(400)), stop(north(200))])).trip_source == estimate
+        assert [item.kind for item in rare_items(market.host.overview)] == [oversight_pb.ATTENTION_KIND_ROUTER_DOWN]
+        assert market.host.served.routes.prices == {job_pb.TRIP_SOURCE_ROUTER: 1, estimate: 1}
+
+
+async def test_the_router_decides_whether_a_place_is_far_from_a_street(pool) -> None:
+    async with valhalla() as (_, router), broken_market(pool, table=RiverTown(), router=router) as market:
+        with pytest.raises(InvalidField, match=r"dropoff\.position.* from a street"):
+            await place(market, dropoff=(45.46, 9.19))
+        beyond_the_table = north(-31_000)
+        assert (await place(market, dropoff=beyond_the_table)).trip_distance_metres == METRES
+
+
+async def test_only_the_calls_that_need_a_new_leg_wait_for_the_router(pool) -> None:
+    async with valhalla() as (server, router), broken_market(pool, router=router) as market:
+        first = await place(market)
+        router.routes.clear()
+        server.responding.clear()
+        server.asked.clear()
+        twice = asyncio.gather(*(place(market, "next", dropoff=north(700)) for _ in range(2)))
+        await server.asked.wait()
+        assert await place(market) == first, "a repeated request"
+        await market.online(1)
+        server.responding.set()
+        await twice
+        assert list(queries.jobs(market.host.market)) == ["job", "next"]
+
+
+@pytest.mark.parametrize("meanwhile", ["erasure", "hand-over"])
+async def test_a_command_is_checked_again_after_its_wait(pool, meanwhile: str) -> None:
+    async with valhalla() as (server, router), broken_market(pool, router=router) as market:
+        server.responding.clear()
+        waiting = asyncio.create_task(place(market))
+        await server.asked.wait()
+        if meanwhile == "erasure":
+            market.host.eraser.people.add("ann")
+        else:
+            await market.host.hand_over()
+        server.responding.set()
+        with pytest.raises((WrongState, MarketUnavailable), match=r"being erased|moving"):
+            await waiting
+        assert not queries.jobs(market.host.market)
+
+
+async def test_the_router_prices_the_jobs_of_a_series(pool) -> None:
+    async with valhalla() as (_, router), broken_market(pool, router=router) as market:
+        first = spec(pickup_after=timestamp(market.clock.now() + 2 * DAY_S * SECOND))
+        daily = series_pb.Recurrence(rule="FREQ=DAILY")
+        await market.do(commands.CreateSeries(series_id="run", client_id="ann", spec=first, recurrence=daily))
+        router.routes.clear()
+        market.clock.wait(DAY_S + 1)
+        await market.tick()
+        assert [job.trip_source for job in queries.jobs(market.host.market).values()] == [job_pb.TRIP_SOURCE_ROUTER]
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared"])
+async def test_an_offer_shows_the_routers_leg_to_the_pickup(pool, preset: str) -> None:
+    async with (
+        valhalla() as (_, router),
+        broken_market(pool, chosen=policy.load(preset), table=RiverTown(), router=router) as market,
+    ):
+        await market.online(1)
+        await place(market, pickup=(HERE[0], HERE[1] + 0.001))
+        await market.round()
+        (offer,) = queries.offers(market.host.market).values()
+        assert (offer.pickup_distance_metres, offer.pickup_duration.seconds) == (METRES, SECONDS)
+        assert micros(offer.plan[0].expected_time) == market.clock.now() + SECONDS * SECOND
+
+
+async def test_a_server_without_the_roads_of_its_market_warns(pool, caplog) -> None:
+    for table in RiverTown(), RiverTown(), None, None:
+        async with broken_market(pool, "lost-roads", table=table):
+            pass
+    assert sum("used roads, but this server has none" in message for message in caplog.messages) == 1
