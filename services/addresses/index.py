@@ -20,7 +20,7 @@ import asyncpg
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import DATABASE_ERRORS, query
-from services.addresses.ranking import HOUSE, STREET, Candidate, Point, difference, metres_between
+from services.addresses.ranking import HOUSE, LOCALITY, STREET, Candidate, Point, difference, metres_between
 from services.addresses.words import FILLERS, STREET_TYPES, digits_of, joined, synonyms, words_of
 from services.runtime.logs import redact_error
 
@@ -38,8 +38,9 @@ RETRY_S, LOAD_LIMIT_S = 10.0, 3600.0
 CONNECTIONS = 3
 # The most streets and places that a search compares with its text.
 MAX_NAMES = 40
-# A position has an address if one is this near. A street counts as further away, so that a house beside it wins.
-NEAR_M, STREET_HANDICAP_M = 500.0, 30.0
+# A position has an address if one is this near. Streets and localities count as further away, so that a house wins.
+NEAR_M = 500.0
+HANDICAP_M = {STREET: 30.0, LOCALITY: NEAR_M}
 METRES_PER_DEGREE = 111_195.0
 # Words that can follow a house number.
 NUMBER_SUFFIXES = frozenset({"bis", "ter"})
@@ -112,7 +113,7 @@ class AddressIndex:
             return []
         index_id, whole = await self._index_id(), joined(words)
         needed = [*dict.fromkeys([word for word in words if not _is_optional(word)] or words)]
-        forms = await self._forms(index_id, {*needed, whole}, unfinished={words[-1], whole})
+        forms = await self._forms(index_id, needed, words[-1], whole)
         known = [word for word in needed if forms[word]]
         # Without a word that the index lacks, the others must still be half of the text and more than a type of street.
         attempts = [[known], [known[:at] + known[at + 1 :] for at in range(len(known))]]
@@ -134,19 +135,24 @@ class AddressIndex:
         rows = await self._fetch("addresses_near", await self._index_id(), *point, north, east)
 
         def order(candidate: Candidate) -> tuple[float, bool]:
-            handicap_m = STREET_HANDICAP_M if candidate.kind == STREET else 0.0
-            return metres_between(point, candidate.point) + handicap_m, candidate.kind == HOUSE
+            return metres_between(point, candidate.point) + HANDICAP_M.get(candidate.kind, 0.0), candidate.kind == HOUSE
 
         return min(map(_candidate, rows), key=order, default=None)
 
-    async def _forms(self, index_id: int, words: set[str], unfinished: set[str]) -> dict[str, str]:
-        """Return for each word a tsquery of all that it may mean. It is empty if the word is unknown."""
-        terms = {word: [f"'{synonym}'" for synonym in synonyms(word)] for word in words}
+    async def _forms(self, index_id: int, needed: list[str], last: str, whole: str) -> dict[str, str]:
+        """Return for each word a tsquery of all that it may mean. It is empty if the word is unknown.
+
+        The ``last`` word and the ``whole`` text may be unfinished, and the last word may have an error too.
+        """
+        words, unfinished = {*needed, whole}, {last, whole}
+        terms = {word: {f"'{synonym}'" for synonym in synonyms(word)} for word in words}
         rows = await self._fetch("address_words", index_id, [*words], [word in unfinished for word in words])
         for typed, word, is_cut in rows:
-            if word.startswith(typed) or difference(typed, word, is_cut):
-                terms[typed].append(f"'{word}':*" if is_cut else f"'{word}'")
-        return {word: " | ".join(found) for word, found in terms.items()}
+            if typed in unfinished and word.startswith(typed):
+                terms[typed].add(f"'{typed}':*")
+            elif difference(typed, word, is_cut) and not (is_cut and typed != last):
+                terms[typed].add(f"'{word}':*" if is_cut else f"'{word}'")
+        return {word: " | ".join(sorted(found)) for word, found in terms.items()}
 
     async def _index_id(self) -> int:
         """Return the market's index. Wait for the first one. Raises MarketUnavailable if it cannot be loaded."""

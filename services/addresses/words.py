@@ -60,8 +60,9 @@ _REWRITES = (
 
 def words_of(text: str) -> list[str]:
     """Return the words of a text, in lower case and without accents. They have only letters and digits."""
-    letters = unicodedata.normalize("NFKD", text).casefold().translate(_PLAIN)
-    plain = "".join(letter for letter in letters if not unicodedata.category(letter).startswith("M"))
+    plain = unicodedata.normalize("NFKD", text).casefold()
+    if not plain.isascii():
+        plain = "".join(letter for letter in plain.translate(_PLAIN) if unicodedata.category(letter)[0] != "M")
     for pattern, replacement in _REWRITES:
         plain = pattern.sub(replacement, plain)
     return [word[:MAX_LETTERS] for word in re.findall(r"[^\W_]+", plain)[:MAX_WORDS]]

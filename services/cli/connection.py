@@ -110,6 +110,8 @@ class RunningServer:
             with OperatorClient(server, person_id, token) as client:
                 yield client
         except Unavailable as error:
+            if error.reason == "GEOCODER_UNAVAILABLE":
+                fail(error.message, FAILED)
             fail(f"no server responds at {self.target}: run gig serve, or set --target or GIG_TARGET ({error})", FAILED)
         except NotAuthenticated as error:
             fail(f"{error}; {self._origin_of_token()}", USAGE)
