@@ -179,7 +179,7 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
         (["job", "hand-over", "x", "--courier", "bo", "--agreed", "yes", "--place", "99,0"], ": --place: must"),
         (["job", "assign", "x", "--courier", "b o", "--accept", "A"], "; --accept: must"),
         (["job", "change-stop", "x"], "one of --pickup, --stop and --dropoff"),
-        (["job", "change-stop", "x", "--pickup", "here"], "such as 40.75,-73.98"),
+        (["job", "change-stop", "x", "--pickup", "40.75"], "such as 40.75,-73.98"),
     ],
 )
 async def test_wrong_options_are_explained(server, arguments, fault) -> None:
