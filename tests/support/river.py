@@ -1,4 +1,4 @@
-"""A town whose road times follow from a formula: streets in a grid, and a river from west to east."""
+"""A city whose road times follow from a formula: streets in a grid, and a river from west to east."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from geo.travel.models import PROFILE_MPS, Profile, StraightLine, one_great_circ
 from geo.units import Floats, Ints
 from tests.support.kit import HERE, north
 
-# In metres from HERE: the river to the north, the bridge for cars to the east, and the edge of the town. The footbridge
+# In metres from HERE: the river to the north, the bridge for cars to the east, and the edge of the city. The footbridge
 # is due north.
 RIVER_M, BRIDGE_M, EDGE_M = 500.0, 2_000.0, 30_000.0
 _DEGREES = np.subtract(north(1, 1), HERE)
@@ -18,7 +18,7 @@ _LINE = StraightLine(1.0, (PROFILE_MPS.item(Profile.CAR),))
 
 
 @dataclass(frozen=True)
-class RiverTown:
+class RiverCity:
     """Implements ``geo.travel.roads.model.RoadTimes``."""
 
     profile: Ints | int = Profile.CAR
@@ -27,7 +27,7 @@ class RiverTown:
     half_pickup_service_s = half_dropoff_service_s = 0.0
     embed, radius = staticmethod(_LINE.embed), staticmethod(_LINE.radius)
 
-    def on(self, profile: Ints | int) -> RiverTown:
+    def on(self, profile: Ints | int) -> RiverCity:
         return replace(self, profile=profile)
 
     def legs(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float):

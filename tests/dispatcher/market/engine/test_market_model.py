@@ -28,7 +28,7 @@ from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
 from tests.dispatcher.market.engine.model_rush import BY_OPERATOR, CHANCE, CONSTRAINTS, WEST, RushRules
 from tests.dispatcher.market.engine.model_series import SeriesRules
 from tests.support.kit import Bench, call_by, place_at, spec, stop
-from tests.support.river import RiverTown
+from tests.support.river import RiverCity
 from tests.support.zones import collection
 
 REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
@@ -73,7 +73,7 @@ class MarketModel(RushRules, SeriesRules):
             straight = policy_pb.StraightLineTravel(circuity=1.3, speeds_mps=[5.5])
             learns = policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=5.0)
             chosen.travel.learned.CopyFrom(learns)
-        self.bench = Bench(chosen, collection(WEST), Roads(RiverTown() if on_roads else None))
+        self.bench = Bench(chosen, collection(WEST), Roads(RiverCity() if on_roads else None))
         return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
 
     @rule(

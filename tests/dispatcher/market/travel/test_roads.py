@@ -18,7 +18,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from tests.support.kit import HERE, SECRET, Bench, north, stop
-from tests.support.river import EDGE_M, RiverTown
+from tests.support.river import EDGE_M, RiverCity
 
 CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
 ALL = tuple(Profile)
@@ -27,9 +27,9 @@ ACROSS = north(1_000)
 TO_THE_OTHER_BANK = RouteQuery(HERE, ACROSS, Profile.CAR)
 
 
-def town(preset: str | policy_pb.Policy = "plain", **roads: object) -> Bench:
+def city(preset: str | policy_pb.Policy = "plain", **roads: object) -> Bench:
     chosen = policy.load(preset) if isinstance(preset, str) else preset
-    return Bench(chosen, roads=Roads(**{"table": RiverTown()} | roads))
+    return Bench(chosen, roads=Roads(**{"table": RiverCity()} | roads))
 
 
 def learning() -> policy_pb.Policy:
@@ -51,7 +51,7 @@ def deliver(bench: Bench, job_id: str = "job", **more: object) -> job_pb.Job:
 def test_a_courier_is_offered_and_planned_on_the_routes_of_their_vehicle(preset, vehicle, metres, speed_mps) -> None:
     chosen = policy.load(preset)
     chosen.matching.max_reach.seconds = 3_600
-    bench = town(chosen)
+    bench = city(chosen)
     bench.online(at=ACROSS, vehicle_type=vehicle)
     deliver(bench, dropoff=ACROSS)
     bench.round()
@@ -65,7 +65,7 @@ def test_a_courier_is_offered_and_planned_on_the_routes_of_their_vehicle(preset,
 
 @pytest.mark.parametrize("preset", ["plain", "shared", "delivery"])
 def test_a_bicycle_at_the_footbridge_wins_against_a_nearer_car(preset: str) -> None:
-    bench = town(preset)
+    bench = city(preset)
     bench.online("car", north(600))
     bench.online("bicycle", ACROSS, vehicle_type=BICYCLE)
     deliver(bench, dropoff=north(-800))
@@ -82,16 +82,16 @@ def test_a_bicycle_at_the_footbridge_wins_against_a_nearer_car(preset: str) -> N
     ],
 )
 def test_a_trip_is_priced_by_the_first_profile_that_it_allows(prepared, allowed, metres, seconds) -> None:
-    job = deliver(town(table=RiverTown(profiles=prepared)), dropoff=ACROSS, vehicle_types=allowed)
+    job = deliver(city(table=RiverCity(profiles=prepared)), dropoff=ACROSS, vehicle_types=allowed)
     assert (job.trip_distance_metres, job.trip_duration.seconds) == (metres, seconds)
 
 
 @pytest.mark.parametrize(
-    ("table", "source"), [(RiverTown(), job_pb.TRIP_SOURCE_TABLE), (None, job_pb.TRIP_SOURCE_STRAIGHT_LINE)]
+    ("table", "source"), [(RiverCity(), job_pb.TRIP_SOURCE_TABLE), (None, job_pb.TRIP_SOURCE_STRAIGHT_LINE)]
 )
 def test_a_price_is_marked_until_the_router_has_answered_every_leg(table, source) -> None:
     routes, missing, further = {}, set(), north(2_000)
-    bench = town(table=table, router_profiles=(Profile.CAR,), routes=routes, missing=missing)
+    bench = city(table=table, router_profiles=(Profile.CAR,), routes=routes, missing=missing)
     assert bench.place("first", dropoff=ACROSS).trip_source == source
     assert missing == {TO_THE_OTHER_BANK}
     routes[TO_THE_OTHER_BANK] = Route(4_321, 600)
@@ -114,7 +114,7 @@ def test_a_stop_far_from_a_street_is_refused_with_its_field(far: str, field: str
         place = north(EDGE_M + metres)
         return {"stops": [stop(place)]} if far == "stop" else {far: place}
 
-    bench = town()
+    bench = city()
     bench.place("near", **order(400))
     with pytest.raises(InvalidField, match="more than 500 m from a street") as refused:
         bench.place(**order(600))
@@ -126,13 +126,13 @@ def test_a_stop_far_from_a_street_is_refused_with_its_field(far: str, field: str
 )
 def test_the_router_knows_better_than_the_table_which_places_it_reaches(route: Route, reason: str) -> None:
     with pytest.raises(InvalidField) as refused:
-        town(routes={TO_THE_OTHER_BANK: route}).place(dropoff=ACROSS)
+        city(routes={TO_THE_OTHER_BANK: route}).place(dropoff=ACROSS)
     assert (refused.value.field, refused.value.reason) == ("spec.dropoff.position", reason)
 
 
 def test_learned_corrections_apply_on_top_of_the_table_and_the_router() -> None:
     routes: dict[RouteQuery, Route] = {}
-    bench = town(learning(), routes=routes)
+    bench = city(learning(), routes=routes)
     bench.online()
     for number in range(8):
         bench.serve(f"there-{number}", trip_s=2 * 910, dropoff=ACROSS)
@@ -145,7 +145,7 @@ def test_learned_corrections_apply_on_top_of_the_table_and_the_router() -> None:
 def test_a_market_gains_and_loses_roads_when_it_resumes_and_its_log_needs_none() -> None:
     bench = Bench(learning())
     bench.online()
-    for number, (roads, metres) in enumerate([(Roads(RiverTown()), 5_000), (Roads(), 1_300)] * 2):
+    for number, (roads, metres) in enumerate([(Roads(RiverCity()), 5_000), (Roads(), 1_300)] * 2):
         bench.market = Market.restore(bench.market.snapshot())
         bench.market.use_roads(roads)
         bench.take(bench.market.resuming(bench.now, secret=SECRET))
@@ -158,7 +158,7 @@ def test_a_market_gains_and_loses_roads_when_it_resumes_and_its_log_needs_none()
 def test_a_log_without_its_legs_is_read_but_served_only_with_the_roads_of_its_policy() -> None:
     chosen = policy.load("plain")
     chosen.travel.roads.network = "river"
-    bench = town(chosen)
+    bench = city(chosen)
     bench.online()
     bench.serve(dropoff=ACROSS)
     assert any(event.road_legs for event in bench.log)

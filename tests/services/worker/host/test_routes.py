@@ -17,7 +17,7 @@ from gig.v1 import series_pb2 as series_pb
 from services.worker.views.attention import rare_items
 from tests.support.broken import BrokenMarket, broken_market
 from tests.support.kit import HERE, call_by, north, spec, stop
-from tests.support.river import RiverTown
+from tests.support.river import RiverCity
 from tests.support.valhalla import METRES, SECONDS, valhalla
 
 DAY_S = 86_400
@@ -29,7 +29,7 @@ async def place(market: BrokenMarket, job_id: str = "job", **more: object) -> jo
 
 
 @pytest.mark.parametrize(
-    ("table", "estimate"), [(None, job_pb.TRIP_SOURCE_STRAIGHT_LINE), (RiverTown(), job_pb.TRIP_SOURCE_TABLE)]
+    ("table", "estimate"), [(None, job_pb.TRIP_SOURCE_STRAIGHT_LINE), (RiverCity(), job_pb.TRIP_SOURCE_TABLE)]
 )
 async def test_the_router_prices_jobs_and_without_it_they_are_marked_and_reported(pool, table, estimate) -> None:
     async with valhalla() as (server, router), broken_market(pool, table=table, router=router) as market:
@@ -42,7 +42,7 @@ async def test_the_router_prices_jobs_and_without_it_they_are_marked_and_reporte
 
 
 async def test_the_router_decides_whether_a_place_is_far_from_a_street(pool) -> None:
-    async with valhalla() as (_, router), broken_market(pool, table=RiverTown(), router=router) as market:
+    async with valhalla() as (_, router), broken_market(pool, table=RiverCity(), router=router) as market:
         with pytest.raises(InvalidField, match=r"dropoff\.position.* from a street"):
             await place(market, dropoff=(45.46, 9.19))
         beyond_the_table = north(-31_000)
@@ -95,7 +95,7 @@ async def test_the_router_prices_the_jobs_of_a_series(pool) -> None:
 async def test_an_offer_shows_the_routers_leg_to_the_pickup(pool, preset: str) -> None:
     async with (
         valhalla() as (_, router),
-        broken_market(pool, chosen=policy.load(preset), table=RiverTown(), router=router) as market,
+        broken_market(pool, chosen=policy.load(preset), table=RiverCity(), router=router) as market,
     ):
         await market.online(1)
         await place(market, pickup=(HERE[0], HERE[1] + 0.001))
@@ -106,7 +106,7 @@ async def test_an_offer_shows_the_routers_leg_to_the_pickup(pool, preset: str) -
 
 
 async def test_a_server_without_the_roads_of_its_market_warns(pool, caplog) -> None:
-    for table in RiverTown(), RiverTown(), None, None:
+    for table in RiverCity(), RiverCity(), None, None:
         async with broken_market(pool, "lost-roads", table=table):
             pass
     assert sum("used roads, but this server has none" in message for message in caplog.messages) == 1
