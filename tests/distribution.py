@@ -22,6 +22,7 @@ UNITS = {
     "tests/system/test_fuzz.py": 40,
     "tests/system/faults/test_kill.py": 25,
     "tests/system/cluster/test_monitoring.py": 25,
+    "tests/system/faults/test_router.py": 30,
     "tests/system/faults/test_processes.py": 20,
     "tests/system/research/test_load.py": 20,
     "tests/system/processes/test_solver_processes.py": 20,

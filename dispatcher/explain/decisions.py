@@ -96,7 +96,8 @@ def _explain_price(
         return
     decision.rule = decision.rule or "tariff"
     decision.fare.CopyFrom(job.fare)
-    decision.sentence = sentences.price(sentences.FARE, job.fare, job.policy_version, language)
+    fare = sentences.price(sentences.FARE, job.fare, job.policy_version, language)
+    decision.sentence = f"{fare} {sentences.estimated_trip(job.trip_source, language)}".rstrip()
 
 
 def _explain_offer(

@@ -69,6 +69,13 @@ _ROWS = (
     Method("JobService/PlaceJob", own("a client's own request", "client_id", CLIENT)),
     Method("JobService/GetJob", looked_up("a job, with its places", CLIENT, VENDOR, all=(OPERATOR,)), for_pages=True),
     Method(
+        "JobService/GetJobRoute",
+        looked_up("the line of a job, with its places", CLIENT, all=(OPERATOR,)),
+        extra_cost=4,
+        bulkhead="routes",
+        for_pages=True,
+    ),
+    Method(
         "JobService/ListJobs",
         Rule(
             "the jobs of a client or vendor",
@@ -132,6 +139,13 @@ _ROWS = (
     Method(
         "CourierService/GetCourier",
         own("a courier's place, plan, hours and pay of the shift", "courier_id", COURIER, all=(OPERATOR,)),
+        for_pages=True,
+    ),
+    Method(
+        "CourierService/GetPlanRoute",
+        own("a courier's place, and the line of their plan", "courier_id", COURIER, all=(OPERATOR,)),
+        extra_cost=4,
+        bulkhead="routes",
         for_pages=True,
     ),
     Method("RatingService/RateJob", own("a rating of one's own", "rater_id", *_JUDGED)),

@@ -268,6 +268,11 @@ class AsyncCourierClient(AsyncPerson):
         request = pb.GetCourierRequest(courier_id=self._person_id)
         return await self._connection.call(self._connection.couriers.GetCourier, request)
 
+    async def route(self) -> pb.GetPlanRouteResponse:
+        """Return your plan and its line for a map: one leg to each stop, from your newest position."""
+        request = pb.GetPlanRouteRequest(courier_id=self._person_id)
+        return await self._connection.call(self._connection.couriers.GetPlanRoute, request)
+
     async def statement(
         self, since: datetime | None = None, until: datetime | None = None, *, job: AnyJob = ""
     ) -> pay_pb.GetStatementResponse:

@@ -330,6 +330,16 @@ class AsyncOperatorClient(AsyncClient):
         request = job_service_pb.GetJobRequest(job_id=job_id_of(job))
         return (await self._connection.call(self._connection.jobs.GetJob, request)).job
 
+    async def route_of_job(self, job: AnyJob) -> list[job_pb.RouteLeg]:
+        """Return the line of a job for a map: one leg to each stop after the pickup."""
+        request = job_service_pb.GetJobRouteRequest(job_id=job_id_of(job))
+        return list((await self._connection.call(self._connection.jobs.GetJobRoute, request)).legs)
+
+    async def route_of_courier(self, courier_id: str) -> courier_pb.GetPlanRouteResponse:
+        """Return a courier's plan and its line for a map: one leg to each stop, from their newest position."""
+        request = courier_pb.GetPlanRouteRequest(courier_id=courier_id)
+        return await self._connection.call(self._connection.couriers.GetPlanRoute, request)
+
     def jobs(self, client_id: str, *states: job_pb.JobState) -> AsyncGenerator[job_pb.Job, None]:
         """Yield a client's jobs, newest first. ``states``: only jobs in one of these states."""
         request = job_service_pb.ListJobsRequest(client_id=client_id, states=states)

@@ -73,6 +73,11 @@ class AsyncRiderClient(AsyncPerson):
         request = pb.GetJobRequest(job_id=job_id_of(job))
         return (await self._connection.call(self._connection.jobs.GetJob, request)).job
 
+    async def route(self, job: AnyJob | pb.Quote) -> list[job_pb.RouteLeg]:
+        """Return the line of a job or a quote for a map: one leg to each stop after the pickup."""
+        request = pb.GetJobRouteRequest(job_id=job.quote_id if isinstance(job, pb.Quote) else job_id_of(job))
+        return list((await self._connection.call(self._connection.jobs.GetJobRoute, request)).legs)
+
     def jobs(self, *states: job_pb.JobState) -> AsyncGenerator[job_pb.Job, None]:
         """Yield your jobs, newest first. ``states``: only jobs in one of these states."""
         request = pb.ListJobsRequest(client_id=self._person_id, states=states)

@@ -115,7 +115,11 @@ def because(reason: str) -> str:
 def quoted(body: pb.JobQuoted, people: NamedPeople) -> str:
     job = body.job
     sentence = f"{people.client(job.client_id)} asked for the price of {_trip(job)}{_stops(job)}: {_fare(job)}."
-    return sentence + _arrival(job, people)
+    return sentence + _estimate(job.trip_source) + _arrival(job, people)
+
+
+def _estimate(source: job_pb.TripSource) -> str:
+    return f" {sentences.estimated_trip(source)}".rstrip()
 
 
 def _arrival(job: job_pb.Job, people: NamedPeople) -> str:
@@ -140,7 +144,7 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
     if job.HasField("promise_time") and job.promise_time != job.arrival.promise_time:
         what = "client's deadline" if job.HasField("arrival") else "promised arrival"
         sentence += f". The {what} is {people.moment(job.promise_time)}"
-    return f"{sentence}.{_arrival(job, people)}"
+    return f"{sentence}.{_estimate(job.trip_source)}{_arrival(job, people)}"
 
 
 def queued(body: pb.JobQueued, _people: NamedPeople) -> str:
@@ -181,7 +185,7 @@ def stop_changed(body: pb.StopChanged, people: NamedPeople) -> str:
     if not body.stop:  # a change by the client
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
         trip = f"The trip now leads{label}{_stops(job)}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
-        return f"{trip}{sentences.pickup(job.change, ENGLISH.in_zone(people.zone))}"
+        return f"{trip}{_estimate(job.trip_source)}{sentences.pickup(job.change, ENGLISH.in_zone(people.zone))}"
     number = number_of(body.stop, body.number)
     place, name = places_of(job.spec)[number], stop_text(number)
     return f"The {name} changed{f' to {place.label}' if place.label else ''}."

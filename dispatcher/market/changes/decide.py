@@ -163,6 +163,7 @@ def _quoted_edit(
             text = "the courier's route is no longer the one that was priced: ask for a new price"
             raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
         set_prices(edit.job, fare, pay, change.after.surge)
+        edit.job.trip_source = max(edit.job.trip_source, change.after.trip_source)
     plan = plan_after(state, edit.job, shown, now_us)
     keep_promise(state, edit, plan, now_us)
     return edit, plan
@@ -232,6 +233,7 @@ def _terms(job: job_pb.Job, plan: Plan | None) -> job_pb.JobTerms:
         pay=job.pay,
         trip_distance_metres=job.trip_distance_metres,
         trip_duration=job.trip_duration,
+        trip_source=job.trip_source,
         stop_duration=job.stop_duration if job.HasField("stop_duration") else None,
         promise_time=job.promise_time if job.HasField("promise_time") else None,
         surge=job.surge if job.HasField("surge") else None,

@@ -15,6 +15,7 @@ from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND, micros, set_time, span
+from dispatcher.explain.sentences import estimated_trip
 from dispatcher.market.jobs.loads import MOST_NUMBER
 from dispatcher.market.jobs.stops import is_estimated, is_expected, ready_us, stops_of
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -129,7 +130,7 @@ def show_job(
 
 
 def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
-    """Yield a line for each stop with a window, an ordered stay or cash on delivery, and for the ready time."""
+    """Yield a line for each stop with a window, an ordered stay or cash on delivery, and for estimates."""
     stops = stops_of(job.spec)
     names = ["Pickup", *(f"Stop {number}" for number in range(1, len(stops) - 1)), "Drop-off"]
     for name, stop in zip(names, stops, strict=True):
@@ -146,6 +147,8 @@ def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
     if is_expected(job):
         source = "estimated" if is_estimated(job) else "reported"
         yield f"Goods ready: {moment_text(ready_us(job), time_zone)} ({source})"
+    if sentence := estimated_trip(job.trip_source):
+        yield sentence
 
 
 def _state(job: job_pb.Job, time_zone: tzinfo) -> str:

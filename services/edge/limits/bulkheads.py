@@ -47,6 +47,8 @@ WIDTHS: Mapping[str, Width] = complete(
         "tips": Width(running=1, waiting=64, per_caller=4),
         # Each writes up to 2 MiB to the database, which the log needs too.
         "uploads": Width(running=4, waiting=128, per_caller=4),
+        # Each uses a connection to the router, which prices need too.
+        "routes": Width(running=4, waiting=256, per_caller=8),
         # Each uses a connection to the database, which the log needs too.
         "reads": Width(running=8, waiting=256, per_caller=32),
         # Each waits for the index of addresses, or for a geocoder that may be slow.

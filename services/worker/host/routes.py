@@ -7,13 +7,17 @@ market measures the leg by its table or by the straight line, and the job says s
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from itertools import pairwise
 from time import monotonic
 from typing import TypeVar
 
 from dispatcher.core.errors import DispatchError
+from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, RoadTimes, RouteQuery
+from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
 from services.routing.router import Router
 
 T = TypeVar("T")
@@ -77,6 +81,20 @@ class Routes:
             roads.missing = None
         _raise_if_missing(router, noted)
         return result
+
+    async def legs_through(self, points: Sequence[Point], profile: Profile) -> list[job_pb.RouteLeg]:
+        """Return the line between each two points: the router's, or else a straight one.
+
+        The legs are asked for one by one, so that lines never take many of the connections that prices need.
+        """
+        legs = []
+        for start, end in pairwise(points):
+            line = () if self.router is None else await self.router.line(RouteQuery(start, end, profile))
+            leg = job_pb.RouteLeg(source=job_pb.TRIP_SOURCE_ROUTER if line else job_pb.TRIP_SOURCE_STRAIGHT_LINE)
+            for latitude, longitude in line or (start, end):
+                leg.positions.add(latitude=latitude, longitude=longitude)
+            legs.append(leg)
+        return legs
 
     def count_prices(self, events: Iterable[events_pb.Event]) -> None:
         """Count the quotes and jobs that the events make."""

@@ -12,6 +12,10 @@ from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
+from dispatcher.market.jobs.stops import key_of
+from dispatcher.market.travel.speeds import PROFILES
+from geo.travel.models import Profile
+from geo.units import Point
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from services.calls.call import Call
@@ -191,6 +195,19 @@ class CourierService:
         refused = [*(refusals[0].positions() if refusals else ()), *ignored]
         accepted = len(batch.latitudes) - sum(len(positions.indices) for positions in refused)
         return pb.ReportLocationsResponse(accepted=accepted, refused=refused)
+
+    async def get_plan_route(self, call: Call[pb.GetPlanRouteRequest]) -> pb.GetPlanRouteResponse:
+        courier_id, served = call.request.courier_id, self._served
+
+        def view(market: Market) -> tuple[pb.Courier, list[Point]]:
+            courier, seen = served.positions.courier_view(courier_id), served.positions.seen(courier_id)
+            call.report(*(queries.job(market, job_id).client_id for job_id in courier.job_ids))
+            stops = [queries.visit(market, *key_of(stop)).point for stop in courier.plan]
+            return courier, (stops[:1] if seen is None else [(seen.latitude, seen.longitude)]) + stops
+
+        courier, points = await served.read(view)
+        legs = await served.routes.legs_through(points, PROFILES.get(courier.profile.vehicle_type, Profile.CAR))
+        return pb.GetPlanRouteResponse(plan=courier.plan, legs=legs)
 
     async def get_courier(self, call: Call[pb.GetCourierRequest]) -> pb.GetCourierResponse:
         courier_id = call.request.courier_id

@@ -17,7 +17,9 @@ from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.jobs.lifecycle import TERMINAL
+from dispatcher.market.jobs.stops import places_of, point_of
 from dispatcher.market.rounds.availability import RESOLUTION, Availability
+from dispatcher.market.travel.roads import priced_profile
 from dispatcher.money.prices import waiting_terms
 from geo.positions.cells import cell_at
 from gig.v1 import job_pb2 as job_pb
@@ -124,6 +126,7 @@ class JobService:
             fare=job.fare,
             trip_distance_metres=job.trip_distance_metres,
             trip_duration=job.trip_duration,
+            trip_source=job.trip_source,
             stop_duration=job.stop_duration if job.HasField("stop_duration") else None,
             arrival=job.arrival if job.HasField("arrival") else None,
             expire_time=job.quote_expire_time,
@@ -255,6 +258,13 @@ class JobService:
             return job_service_pb.GetJobResponse(job=self._with_courier(job))
 
         return await self._read(call.request.job_id, response_of)
+
+    async def get_job_route(self, call: Call[job_service_pb.GetJobRouteRequest]) -> job_service_pb.GetJobRouteResponse:
+        job, routes = await self._read(call.request.job_id, copied), self._served.routes
+        call.authorize(job.client_id)
+        points = [point_of(place.position) for place in places_of(job.spec)]
+        legs = await routes.legs_through(points, priced_profile(routes.roads, job.spec))
+        return job_service_pb.GetJobRouteResponse(legs=legs)
 
     async def list_jobs(self, call: Call[job_service_pb.ListJobsRequest]) -> job_service_pb.ListJobsResponse:
         request = call.request

@@ -11,12 +11,15 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, MarketUnavailable, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
+from geo.travel.models import Profile
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import series_pb2 as series_pb
+from services.worker.host.routes import Routes
 from services.worker.views.attention import rare_items
 from tests.support.broken import BrokenMarket, broken_market
-from tests.support.kit import HERE, call_by, north, spec, stop
+from tests.support.hosting import calls_of
+from tests.support.kit import HERE, call_by, north, place_at, spec, stop
 from tests.support.river import RiverCity
 from tests.support.valhalla import METRES, SECONDS, valhalla
 
@@ -103,6 +106,33 @@ async def test_an_offer_shows_the_routers_leg_to_the_pickup(pool, preset: str) -
         (offer,) = queries.offers(market.host.market).values()
         assert (offer.pickup_distance_metres, offer.pickup_duration.seconds) == (METRES, SECONDS)
         assert micros(offer.plan[0].expected_time) == market.clock.now() + SECONDS * SECOND
+
+
+async def test_a_change_that_was_priced_without_the_router_marks_its_job(pool) -> None:
+    async with valhalla() as (server, router), broken_market(pool, table=RiverCity(), router=router) as market:
+        await place(market)
+        router.routes.clear()
+        server.failure = "down"
+        await market.do(commands.QuoteChange(client_id="ann", job_id="job", dropoff=place_at(north(100, 2_500))))
+        change = queries.job(market.host.market, "job").change
+        with calls_of(router.servers[0]._mark_up) as is_back:
+            server.failure = None
+            router.servers[0]._failed.set()
+            await is_back.wait()
+        await market.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+        assert (
+            queries.job(market.host.market, "job").trip_source == change.after.trip_source == job_pb.TRIP_SOURCE_TABLE
+        )
+
+
+async def test_a_line_has_the_routers_legs_and_straight_ones_where_it_has_no_route() -> None:
+    async with valhalla() as (_, router):
+        legs = await Routes(None, router).legs_through([HERE, north(100, 100), (45.46, 9.19)], Profile.FOOT)
+    assert [(leg.source, len(leg.positions)) for leg in legs] == [
+        (job_pb.TRIP_SOURCE_ROUTER, 3),
+        (job_pb.TRIP_SOURCE_STRAIGHT_LINE, 2),
+    ]
+    assert (legs[0].positions[0].latitude, legs[0].positions[0].longitude) == HERE
 
 
 async def test_a_server_without_the_roads_of_its_market_warns(pool, caplog) -> None:

@@ -16,7 +16,7 @@ const POINTS = ["couriers", "jobs"], REACH = 6, NEAR_ZOOM = 14, CITY_ZOOM = 9, D
 const SWITCHES = { streets: [STREETS], zones: ["zones"], couriers: ["couriers", "chosen-couriers"], jobs: ["jobs", "chosen-jobs"] };
 
 class MarketMap {
-  #gl = null; #base = {}; #shapes = {}; #rows = new Map(); #zones = collection(); #places = []; #data = {}; #picture = null;
+  #gl = null; #base = {}; #shapes = {}; #rows = new Map(); #zones = collection(); #places = []; #route = []; #data = {}; #picture = null;
   #next = null; #theme = ""; #chosen = ""; #moved = false; #hint = $("cell").textContent;
   #isShown; #shown = new Promise((resolve) => { this.#isShown = resolve; });
 
@@ -29,6 +29,10 @@ class MarketMap {
       if (JSON.stringify(detail) === JSON.stringify(this.#places)) return;
       this.#places = detail;
       this.#showPlaces();
+    });
+    addEventListener("route", ({ detail }) => {
+      this.#route = detail;
+      this.#gl?.getSource("places").setData(placesOf(this.#places, detail));
     });
     this.ready = this.#start().catch((problem) => { console.warn(problem.message); this.#say("This browser cannot draw the map. The list below has the same content."); });
   }
@@ -135,7 +139,7 @@ class MarketMap {
   /** Draw the places of the chosen job, and move there if one is not in view or the map shows much more than a city. */
   #showPlaces() {
     const gl = this.#gl, places = this.#places;
-    gl?.getSource("places").setData(placesOf(places));
+    gl?.getSource("places").setData(placesOf(places, this.#route));
     if (!gl || !places.length || (gl.getZoom() >= CITY_ZOOM && places.every((place) => gl.getBounds().contains(place)))) return;
     this.#moved = true;
     gl.fitBounds(extentOf([places]), { padding: 40, maxZoom: NEAR_ZOOM, duration: 0 });

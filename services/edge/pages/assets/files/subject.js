@@ -60,10 +60,20 @@ async function accountFact(personId) {
   return ["account", account.balance?.minorUnits && link("account", personId, accountText(account))];
 }
 
+const coordinates = ({ longitude = 0, latitude = 0 }) => [longitude, latitude];
+
 /** Let the map show the places of a job in order, or none. */
 function showPlaces(job) {
   const places = job ? [job.spec.pickup, ...(job.spec.stops ?? []).map(({ place }) => place), job.spec.dropoff] : [];
-  dispatchEvent(new CustomEvent("places", { detail: places.map(({ position }) => [position.longitude ?? 0, position.latitude ?? 0]) }));
+  dispatchEvent(new CustomEvent("places", { detail: places.map(({ position }) => coordinates(position)) }));
+}
+
+/** Let the map show the line of a job or of a courier's plan. Without it, the map joins a job's places by straight lines. */
+async function showRoute(target) {
+  const asked = { job: ["JobService/GetJobRoute", { jobId: target?.id }], courier: ["CourierService/GetPlanRoute", { courierId: target?.id }] }[target?.kind];
+  const { legs = [] } = asked ? await ask(...asked).catch(() => ({})) : {};
+  if (target && shown !== target) return;
+  dispatchEvent(new CustomEvent("route", { detail: legs.flatMap(({ positions }) => positions.map(coordinates)) }));
 }
 
 const RESERVATIONS = {
@@ -80,6 +90,8 @@ function pendingFacts({ reservation, change, spec }, subject) {
   return [["reservation", status && el("span", {}, subject, `: pickup at ${when(spec.pickupAfter)}, ${status}`)], ["pending change", asked && el("span", {}, subject, `: ${asked}`)]];
 }
 
+const ESTIMATES = { TRIP_SOURCE_TABLE: "the table of travel times, without the router", TRIP_SOURCE_STRAIGHT_LINE: "the straight line, without the router" };
+
 function jobFacts(job) {
   return [["state", plainName(job.state, "JOB_STATE_")], ["client", link("client", job.clientId)], ["courier", link("courier", job.courierId)],
     ...pendingFacts(job, link("courier", job.reservation?.courierId ?? job.courierId)),
@@ -87,7 +99,7 @@ function jobFacts(job) {
     ["ordered time at stops", seconds(job.stopDuration) && span(seconds(job.stopDuration))], ["pickup instructions", job.spec.content?.pickup?.instructions],
     ["drop-off instructions", job.spec.content?.dropoff?.instructions],
     ["placed", when(job.placeTime)], ["promised by", job.promiseTime && when(job.promiseTime)], ["ended", job.endTime && when(job.endTime)],
-    ...moneyFacts(job), ["offers made", String(job.offersMade ?? 0)]];
+    ...moneyFacts(job), ["trip estimated by", ESTIMATES[job.tripSource]], ["offers made", String(job.offersMade ?? 0)]];
 }
 
 const documentText = ({ kind, expireTime }) => `${kind.replaceAll("_", " ")}${expireTime ? ` until ${when(expireTime)}` : ""}`;
@@ -179,6 +191,7 @@ async function load(again) {
     if (shown !== target) return; // the viewer has chosen something else since
     $("subject-title").textContent = found.title;
     showPlaces(target.kind === "job" ? found.about.jobs[0] : null);
+    if (!again || found.version !== version || target.kind === "courier") showRoute(target);
     $("subject-sentence").textContent = found.sentence ?? "";
     $("facts").replaceChildren(...factItems(found.facts));
     $("subject-jobs").replaceChildren(...(found.jobs ?? []).map(jobRow));
@@ -206,6 +219,7 @@ export async function showSubject(target) {
   clearInterval(timer);
   $("subject").hidden = !shown;
   showPlaces(null);
+  showRoute(null);
   if (!shown) return;
   version = "";
   closeResults();

@@ -16,9 +16,9 @@ const point = ([lat, lng], properties) => ({ type: "Feature", geometry: { type: 
 export const couriersOf = (rows = []) => collection(rows.map((row) => point(row, { kind: "courier", state: row[2], stale: row[3], id: row[4] })));
 export const jobsOf = (rows = []) => collection(rows.map((row) => point(row, { kind: "job", state: WAITING.has(row[2]) ? "waiting" : "taken", id: row[3] })));
 
-/** The places of a chosen job, from its pickup to its drop-off, as points and a line. ``places``: [longitude, latitude]. */
-export const placesOf = (places) => collection(places.length ? [
-  { type: "Feature", geometry: { type: "LineString", coordinates: places }, properties: {} },
+/** The places of a chosen job, from its pickup to its drop-off, and the line of its route or of a chosen courier's. Both are lists of [longitude, latitude]. */
+export const placesOf = (places, route) => collection(places.length || route.length ? [
+  { type: "Feature", geometry: { type: "LineString", coordinates: route.length ? route : places }, properties: {} },
   ...places.map((at, number) => ({ type: "Feature", geometry: { type: "Point", coordinates: at }, properties: { number } })),
 ] : []);
 
@@ -42,7 +42,7 @@ export function marketLayers({ heat, theme, over, chosen }) {
   return [
     { id: "cells", type: "fill", source: "cells", paint: { "fill-opacity": over ? 0.55 : 0.9, "fill-outline-color": colour("card"), "fill-color": ["interpolate", ["linear"], ["get", "strength"], 0, colour(`${shade}-low`), 1, colour(`${shade}-high`)] } },
     { id: "zones", type: "line", source: "zones", paint: { "line-color": colour("zone"), "line-width": 2, "line-dasharray": [3, 2] } },
-    { id: "chosen-job-route", type: "line", source: "places", paint: { "line-color": colour("focus"), "line-width": 2 } },
+    { id: "chosen-route", type: "line", source: "places", layout: { "line-join": "round" }, paint: { "line-color": colour("focus"), "line-width": 3 } },
     { id: "chosen-jobs-places", type: "circle", source: "places", filter: ["has", "number"], paint: { "circle-radius": 5, "circle-color": colour("card"), "circle-stroke-width": 2, "circle-stroke-color": colour("focus") } },
     { id: "jobs", type: "symbol", source: "jobs", layout: { "icon-image": imageName("square", theme, ["get", "state"]), "symbol-z-order": "source", "icon-allow-overlap": true, "icon-ignore-placement": true, "icon-size": ["interpolate", ["linear"], ["zoom"], 10, 0.7, 15, 1.2] } },
     { id: "couriers", type: "circle", source: "couriers", paint: {

@@ -1,0 +1,184 @@
+"""A server with real OSRM: it prices by its routes, draws them, and loses no job when OSRM is killed or frozen."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from itertools import count
+from pathlib import Path
+
+import aiohttp
+import psutil
+import pytest
+
+from geo.travel.models import Profile
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.load.processes.server import UNLIMITED, ServerProcess, data_directory, scratch_directory
+from services.client.courier import AsyncCourierClient
+from services.client.errors import CallError
+from services.client.operators import AsyncOperatorClient
+from services.client.rider import AsyncRiderClient
+from services.local import osrm
+from tests.support.kit import spec
+from tests.support.signing import WALLET, plant, signed_channel
+from tests.support.stream import CourierClient
+from tests.support.street_maps import BLOCK_M
+from tests.system.in_process import serving
+from tests.system.programs.test_road_networks import NEEDS_DATA, OSM, TOWN, prepare
+from tests.system.server.test_backup import done, server_on
+
+ROUTER, TABLE = job_pb.TRIP_SOURCE_ROUTER, job_pb.TRIP_SOURCE_TABLE
+# 2 blocks apart by the footbridge, and 10 by car.
+WEST, EAST = TOWN.place(0, 1.5), TOWN.place(0, 3.5)
+MILAN = (45.46, 9.19)
+
+
+@pytest.fixture(scope="module")
+def network(tmp_path_factory) -> Path:
+    outcome = prepare(TOWN.write(tmp_path_factory.mktemp("roads") / "town.osm"), "--json")
+    return Path(json.loads(outcome.stdout)["path"])
+
+
+def rider(server: ServerProcess, name: str = "ann") -> AsyncRiderClient:
+    return AsyncRiderClient(server.target, name, WALLET.token("client", name))
+
+
+def routers_of(pid: int | None = None) -> list[psutil.Process]:
+    return [child for child in psutil.Process(pid).children() if child.name() == "osrm-routed"]
+
+
+async def until(is_true: Callable[[], Awaitable[object]]) -> None:
+    """Wait for something in another process."""
+    async with asyncio.timeout(60):
+        while not await is_true():
+            await asyncio.sleep(0.1)
+
+
+async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgres, network) -> None:
+    async with serving(postgres, roads=network) as server, rider(server) as ann, rider(server, "eve") as eve:
+        by_car = await ann.quote(spec(WEST, EAST))
+        assert (by_car.trip_source, by_car.trip_distance_metres) == (ROUTER, pytest.approx(10 * BLOCK_M, abs=20))
+        (leg,) = await ann.route(by_car)
+        assert max(at.latitude for at in leg.positions) == pytest.approx(TOWN.place(4, 2)[0])
+        with pytest.raises(CallError, match="belongs to another person"):
+            await eve.route(by_car)
+        with pytest.raises(CallError, match=r"dropoff\.position.* from a street"):
+            await ann.quote(spec(WEST, MILAN))
+
+        cycled = {"kind": types_pb.JOB_KIND_DELIVERY, "vehicle_types": [types_pb.VEHICLE_TYPE_BICYCLE]}
+        job = await ann.place(spec(WEST, EAST, **cycled))
+        assert (job.trip_source, job.trip_distance_metres) == (ROUTER, pytest.approx(2 * BLOCK_M, abs=20))
+        async with (
+            signed_channel(server.target) as channel,
+            AsyncCourierClient(server.target, "bo", WALLET.token("courier", "bo")) as app,
+        ):
+            bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
+            await bo.online(TOWN.place(0, 1), "BICYCLE")
+            offer = await bo.offer()
+            assert not (await app.route()).legs, "an offer shows no drop-off"
+            await bo.accept(offer.offer_id)
+            legs = (await app.route()).legs
+            assert [leg.source for leg in legs] == [ROUTER, ROUTER]
+            assert [at.latitude for leg in legs for at in leg.positions if abs(at.latitude - WEST[0]) > 1e-5] == []
+            bo.cut()
+        assert len(routers_of()) == len(Profile)
+    await until(lambda: asyncio.to_thread(lambda: not routers_of()))
+
+
+@NEEDS_DATA
+async def test_a_quote_equals_the_route_of_the_operators_own_osrm(postgres, tmp_path) -> None:
+    programs, (start, end) = osrm.install_osrm(), ((42.5063, 1.5218), (42.5360, 1.5830))
+    osrm.prepare_graph(programs, OSM / "andorra.osm.pbf", tmp_path, Profile.CAR)
+    with osrm.running_routed(programs, osrm.graph_of(tmp_path, Profile.CAR)) as (url, _):
+        async with aiohttp.request("GET", f"{url}/route/v1/car/{start[1]},{start[0]};{end[1]},{end[0]}") as response:
+            (route,) = (await response.json())["routes"]
+        async with serving(postgres, roads=url) as server, rider(server) as ann:
+            quote = await ann.quote(spec(start, end))
+            with pytest.raises(CallError, match=r"pickup\.position.* from a street"):
+                await ann.quote(spec(MILAN, end))
+    assert (quote.trip_source, quote.trip_distance_metres) == (ROUTER, round(route["distance"]))
+    assert quote.trip_duration.seconds == pytest.approx(route["duration"], abs=1)
+
+
+@asynccontextmanager
+async def orders(server: ServerProcess) -> AsyncIterator[list[job_pb.Job]]:
+    """Let several clients order new trips during the block, and yield their jobs so far. No order may fail."""
+    placed: list[job_pb.Job] = []
+    numbers, stop = count(), asyncio.Event()
+
+    async def order() -> None:
+        while not stop.is_set():
+            number = next(numbers)
+            async with rider(server, f"client-{number}") as client:
+                placed.append(await client.place(spec(TOWN.place(0, 1 + number / 10_000), EAST)))
+            await asyncio.sleep(0.1)
+
+    async with asyncio.TaskGroup() as clients:
+        for _ in range(4):
+            clients.create_task(order())
+        yield placed
+        stop.set()
+
+
+async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_no_roads(network) -> None:
+    folder, restored = data_directory(), scratch_directory()
+    plant(folder)
+    server = ServerProcess(*UNLIMITED, "--roads", str(network), data_dir=folder, output=folder / "server.log")
+    await server.start()
+    try:
+        async with (
+            orders(server) as placed,
+            AsyncOperatorClient(server.target, "olu", WALLET.token("operator", "olu")) as olu,
+        ):
+
+            async def priced_by(source: job_pb.TripSource) -> None:
+                since = len(placed)
+                await until(lambda: asyncio.sleep(0, any(job.trip_source == source for job in placed[since:])))
+
+            await priced_by(ROUTER)
+            for process in routers_of(server.pid):
+                process.kill()
+            await priced_by(TABLE)
+            await until(lambda: server.metric("gig_router_up", profile="car"))
+            await priced_by(ROUTER)
+
+            for process in (frozen := routers_of(server.pid)):
+                process.suspend()
+            await priced_by(TABLE)
+            await until(lambda: server.metric("gig_attention_items", kind="router_down"))
+            for process in frozen:
+                process.resume()
+            await priced_by(ROUTER)
+            marked = next(job for job in placed if job.trip_source == TABLE)
+            assert any(["not measured by the router" in entry.sentence async for entry in olu.history_of_job(marked)])
+        assert server.output_lines("has ended: it was killed")
+        assert server.output_lines("does not respond within 1 s")
+        assert server.output_lines("(car) is back")
+        await done("backup", str(restored / "backup"), "--data-dir", str(folder))
+        psutil.Process(server.pid).kill()
+        await until(lambda: asyncio.to_thread(lambda: not any(map(_is_alive, frozen))))
+
+        shutil.move(network.parent, restored / "elsewhere")
+        server_on(restored / "copy")
+        copy = await done("restore", str(restored / "backup"), "--data-dir", str(restored / "copy"))
+        assert (copy["jobs"], copy["faults"]) == (len(placed), 0)
+        async with server_on(restored / "copy"):
+            assert (await done("log", "check", "--data-dir", str(restored / "copy")))["faults"] == 0
+    finally:
+        await server.stop()
+        if (restored / "elsewhere").exists():
+            shutil.move(restored / "elsewhere", network.parent)
+        for each in (folder, restored):
+            shutil.rmtree(each, ignore_errors=True)
+
+
+def _is_alive(process: psutil.Process) -> bool:
+    try:
+        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
