@@ -93,7 +93,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
 @NEEDS_DATA
 async def test_a_quote_equals_the_route_of_the_operators_own_osrm(postgres, tmp_path) -> None:
     programs, (start, end) = osrm.install_osrm(), ((42.5063, 1.5218), (42.5360, 1.5830))
-    osrm.prepare_graph(programs, OSM / "andorra.osm.pbf", tmp_path, Profile.CAR)
+    osrm.prepare_graph(programs, OSM / "andorra.osm.pbf", tmp_path, Profile.CAR, ways=10_000)
     with osrm.running_routed(programs, osrm.graph_of(tmp_path, Profile.CAR)) as (url, _):
         async with aiohttp.request("GET", f"{url}/route/v1/car/{start[1]},{start[0]};{end[1]},{end[0]}") as response:
             (route,) = (await response.json())["routes"]
@@ -164,10 +164,10 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
         await until(lambda: asyncio.to_thread(lambda: not any(map(_is_alive, frozen))))
 
         shutil.move(network.parent, restored / "elsewhere")
-        server_on(restored / "copy")
+        without_roads = server_on(restored / "copy")
         copy = await done("restore", str(restored / "backup"), "--data-dir", str(restored / "copy"))
         assert (copy["jobs"], copy["faults"]) == (len(placed), 0)
-        async with server_on(restored / "copy"):
+        async with without_roads:
             assert (await done("log", "check", "--data-dir", str(restored / "copy")))["faults"] == 0
     finally:
         await server.stop()

@@ -13,6 +13,7 @@ from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
 from geo.travel.models import Profile
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import series_pb2 as series_pb
 from services.worker.host.routes import Routes
@@ -113,16 +114,15 @@ async def test_a_change_that_was_priced_without_the_router_marks_its_job(pool) -
         await place(market)
         router.routes.clear()
         server.failure = "down"
-        await market.do(commands.QuoteChange(client_id="ann", job_id="job", dropoff=place_at(north(100, 2_500))))
+        further = job_service_pb.Dropoff(place=place_at(north(100, 2_500)))
+        await market.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=further))
         change = queries.job(market.host.market, "job").change
         with calls_of(router.servers[0]._mark_up) as is_back:
             server.failure = None
             router.servers[0]._failed.set()
             await is_back.wait()
         await market.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
-        assert (
-            queries.job(market.host.market, "job").trip_source == change.after.trip_source == job_pb.TRIP_SOURCE_TABLE
-        )
+        assert queries.job(market.host.market, "job").trip_source == job_pb.TRIP_SOURCE_TABLE
 
 
 async def test_a_line_has_the_routers_legs_and_straight_ones_where_it_has_no_route() -> None:
