@@ -270,8 +270,12 @@ async def request_for(
         value = {"request_id": f"audit-{reader}", **ids, **found}[name]
         enum = names[name].enum_type
         setattr(request, name, enum.values_by_name[value].number if enum is not None else value)
-    # Expected times depend on the places of the client, and a photo shows the work of the courier.
-    others = {"OversightService/CheckPlan": {"audited-ann"}, "JobService/GetProof": {"audited-di"}}
+    # Expected times and lines depend on the places of the client, and a photo shows the work of the courier.
+    others = {
+        "OversightService/CheckPlan": {"audited-ann"},
+        "JobService/GetProof": {"audited-di"},
+        "CourierService/GetPlanRoute": {"audited-ann"},
+    }
     return request, {about} | others.get(path, set())
 
 
