@@ -27,20 +27,29 @@ from services.local import osrm
 from tests.support.kit import spec
 from tests.support.signing import WALLET, plant, signed_channel
 from tests.support.stream import CourierClient
-from tests.support.street_maps import BLOCK_M
+from tests.support.street_maps import BLOCK_M, StreetMap
 from tests.system.in_process import serving
-from tests.system.programs.test_road_networks import NEEDS_DATA, OSM, TOWN, prepare
+from tests.system.programs.test_road_networks import NEEDS_DATA, OSM, prepare
 from tests.system.server.test_backup import done, server_on
 
 ROUTER, TABLE = job_pb.TRIP_SOURCE_ROUTER, job_pb.TRIP_SOURCE_TABLE
+CITY = StreetMap()
 # 2 blocks apart by the footbridge, and 10 by car.
-WEST, EAST = TOWN.place(0, 1.5), TOWN.place(0, 3.5)
+WEST, EAST = CITY.place(0, 1.5), CITY.place(0, 3.5)
 MILAN = (45.46, 9.19)
 
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory) -> Path:
-    outcome = prepare(TOWN.write(tmp_path_factory.mktemp("roads") / "town.osm"), "--json")
+    """Prepare a city with a river between the columns 2 and 3. Cars cross it in row 4, and others also in row 0."""
+    for row in range(5):
+        CITY.way((row, 0), (row, 1), (row, 2))
+        CITY.way((row, 3), (row, 4))
+    for column in range(5):
+        CITY.way(*((row, column) for row in range(5)))
+    CITY.way((4, 2), (4, 3), bridge="yes")
+    CITY.way((0, 2), (0, 3), bridge="yes", highway="footway")
+    outcome = prepare(CITY.write(tmp_path_factory.mktemp("roads") / "city.osm"), "--json")
     return Path(json.loads(outcome.stdout)["path"])
 
 
@@ -64,7 +73,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
         by_car = await ann.quote(spec(WEST, EAST))
         assert (by_car.trip_source, by_car.trip_distance_metres) == (ROUTER, pytest.approx(10 * BLOCK_M, abs=20))
         (leg,) = await ann.route(by_car)
-        assert max(at.latitude for at in leg.positions) == pytest.approx(TOWN.place(4, 2)[0])
+        assert max(at.latitude for at in leg.positions) == pytest.approx(CITY.place(4, 2)[0])
         with pytest.raises(CallError, match="belongs to another person"):
             await eve.route(by_car)
         with pytest.raises(CallError, match=r"dropoff\.position.* from a street"):
@@ -78,7 +87,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
             AsyncCourierClient(server.target, "bo", WALLET.token("courier", "bo")) as app,
         ):
             bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
-            await bo.online(TOWN.place(0, 1), "BICYCLE")
+            await bo.online(CITY.place(0, 1), "BICYCLE")
             offer = await bo.offer()
             assert not (await app.route()).legs, "an offer shows no drop-off"
             await bo.accept(offer.offer_id)
@@ -115,7 +124,7 @@ async def orders(server: ServerProcess) -> AsyncIterator[list[job_pb.Job]]:
         while not stop.is_set():
             number = next(numbers)
             async with rider(server, f"client-{number}") as client:
-                placed.append(await client.place(spec(TOWN.place(0, 1 + number / 10_000), EAST)))
+                placed.append(await client.place(spec(CITY.place(0, 1 + number / 10_000), EAST)))
             await asyncio.sleep(0.1)
 
     async with asyncio.TaskGroup() as clients:
