@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from time import monotonic
@@ -66,11 +67,10 @@ class Router:
 
     async def wait_until_checked(self) -> None:
         """Wait until each server is up or down, at most START_S."""
-        checks = asyncio.gather(*(server.checked.wait() for server in self.servers))
-        try:
-            await asyncio.wait([checks], timeout=START_S)
-        finally:
-            checks.cancel()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(START_S):
+                for server in self.servers:
+                    await server.checked.wait()
 
     async def fetch(self, queries: Iterable[RouteQuery], limit_s: float) -> bool:
         """Add the answers to ``routes``, and wait for them at most ``limit_s`` wall seconds.
