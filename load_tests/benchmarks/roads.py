@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+import asyncio
 import time
 from collections.abc import Sequence
 from dataclasses import replace
@@ -24,14 +24,13 @@ from geo.travel.roads.table import RoadTable, on_sphere
 from geo.units import Floats
 from load_tests.benchmarks.generated_rounds import CENTRE, TRAVEL, Points, deliveries, rides
 from load_tests.benchmarks.harness import Benchmark, Result, progress
+from load_tests.benchmarks.road_quotes import measure_quotes
 from matching.problem import Problem
 from matching.solve.round import solve
 from services.cli.data.travel import profile_named
 from services.local.osrm import graph_of, install_osrm, routes_between, running_routed
 from services.local.roads import MISSING, prepare
 
-# Times are the medians of rounds with these seeds.
-SEEDS = range(1, 6)
 CANDIDATES = 20
 # The round with bundles: its orders, its couriers and its budget in seconds.
 BUNDLES = 50, 25, 0.27
@@ -49,6 +48,7 @@ def run(
     ] = None,
     couriers: Annotated[int, typer.Option("--couriers", "--starts", min=1, max=2_000, help="In a round.")] = 1_000,
     jobs: Annotated[int, typer.Option("--jobs", "--ends", min=1, max=2_000, help="In a round.")] = 200,
+    rounds: Annotated[int, typer.Option(min=1, max=100, help="Rounds of each kind, each with its own seed.")] = 20,
 ) -> Result:
     """Prepare an extract, and measure rounds by its table against straight lines and against OSRM's exact times."""
     chosen, prepare_s = profile_named(profile), None
@@ -58,7 +58,7 @@ def run(
             prepared, began = Path(scratch, "city"), time.perf_counter()
             prepare(extract or _generated(Path(scratch, "city.osm")), prepared, [chosen])
             prepare_s = round(time.perf_counter() - began, 1)
-        return {"prepare_s": prepare_s} | _measured(City(prepared, chosen), jobs, couriers)
+        return {"prepare_s": prepare_s} | _measured(City(prepared, chosen), jobs, couriers, range(1, rounds + 1))
 
 
 class City:
@@ -98,47 +98,38 @@ class City:
         return moved[:, 0], moved[:, 1]
 
 
-def _measured(city: City, jobs: int, couriers: int) -> Result:
+def _measured(city: City, jobs: int, couriers: int, seeds: range) -> Result:
     progress("Timing rounds")
-    rounds = [city.round(rides(seed, jobs, couriers, CANDIDATES)) for seed in SEEDS]
-    bundles = [city.round(deliveries(seed, *BUNDLES)) for seed in SEEDS]
-    result = {
-        "round_ms": _solving_ms([*map(city.on_roads, rounds)]),
-        "round_straight_ms": _solving_ms(rounds),
-        "bundle_ms": _solving_ms([*map(city.on_roads, bundles)]),
-        "bundle_straight_ms": _solving_ms(bundles),
-    }
-    progress("Asking OSRM")
-    with running_routed(install_osrm(), graph_of(folder_of(city.table.path), city.profile)) as (url, pid):
-        peak_mib = _peak_mib(city, pid)
-        return {"peak_mib": peak_mib} | result | _accuracy(city.on_roads(rounds[0]), url)
+    rounds = [city.round(rides(seed, jobs, couriers, CANDIDATES)) for seed in seeds]
+    bundles = [city.round(deliveries(seed, *BUNDLES)) for seed in seeds]
+    result = _solving_ms("round", city, rounds) | _solving_ms("bundle", city, bundles)
+    progress("Pricing quotes")
+    result |= asyncio.run(measure_quotes(city.table, city.profile, bundles[0].jobs))
+    progress("Asking OSRM for exact times")
+    with running_routed(install_osrm(), graph_of(folder_of(city.table.path), city.profile)) as url:
+        return result | _accuracy(city.on_roads(rounds[0]), url)
 
 
-def _solving_ms(problems: Sequence[Problem]) -> float:
-    """Return the median processor time of rounds, after one that warms up."""
-    took_s = []
-    for problem in (problems[0], *problems):
-        began = time.process_time()
-        solve(problem)
-        took_s.append(time.process_time() - began)
-    return round(median(took_s[1:]) * 1000, 1)
-
-
-def _peak_mib(city: City, pid: int) -> int:
-    """Return the memory for serving the profile: the most that osrm-routed has used, and the whole table."""
-    peak_kib = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text("utf-8-sig"))[0]
-    files = folder_of(city.table.path).glob(f"{city.profile.name.lower()}.*.npy")
-    return round((int(peak_kib) * 1024 + sum(file.stat().st_size for file in files)) / 2**20)
+def _solving_ms(name: str, city: City, problems: Sequence[Problem]) -> Result:
+    """Return the median processor times of rounds by the table and by straight lines. They take turns."""
+    took_ms = []
+    for straight in (problems[0], *problems):  # the first one warms up
+        for problem in (city.on_roads(straight), straight):
+            began = time.process_time()
+            solve(problem)
+            took_ms.append((time.process_time() - began) * 1000)
+    return {f"{name}_ms": round(median(took_ms[2::2]), 1), f"{name}_straight_ms": round(median(took_ms[3::2]), 1)}
 
 
 def _accuracy(problem: Problem, url: str) -> Result:
     """Compare a round with OSRM's times for all its pairs of a courier and a job.
 
-    The error is that of all candidates. The loss compares the round's choice with the best one for the same jobs.
+    The error is that of all candidates. The loss compares a choice by pickup times alone with the best one for the
+    same jobs.
     """
     starts, ends = (np.stack([side.latitude, side.longitude], axis=1) for side in (problem.couriers, problem.jobs))
     exact_s = np.nan_to_num(routes_between(url, starts, ends).seconds, nan=86_400.0)
-    chosen = solve(problem)
+    chosen = solve(replace(problem, weights=replace(problem.weights, courier_waiting=0.0)))
     if not chosen.matched.any():
         raise RuntimeError("no courier is within reach of a job on this map; give more --couriers")
     courier, job = chosen.candidates.courier, chosen.candidates.job
@@ -165,4 +156,6 @@ def _generated(path: Path) -> Path:
     return path
 
 
-BENCHMARK = Benchmark(run, short="--jobs 50 --couriers 200", missing=lambda: None if find_spec("osmium") else MISSING)
+BENCHMARK = Benchmark(
+    run, short="--jobs 50 --couriers 200 --rounds 3", missing=lambda: None if find_spec("osmium") else MISSING
+)

@@ -188,8 +188,8 @@ def start_routed(osrm: Osrm, graph: Path, port: int, log: IO[bytes] | int) -> su
 
 
 @contextmanager
-def running_routed(osrm: Osrm, graph: Path) -> Iterator[tuple[str, int]]:
-    """Run osrm-routed on a free port during a block, and yield its URL and its process id. Raises RoadsError."""
+def running_routed(osrm: Osrm, graph: Path) -> Iterator[str]:
+    """Run osrm-routed on a free port during a block, and yield its URL. Raises RoadsError."""
     port = free_port()
     with TemporaryFile() as log, start_routed(osrm, graph, port, log) as process:
         try:
@@ -198,7 +198,7 @@ def running_routed(osrm: Osrm, graph: Path) -> Iterator[tuple[str, int]]:
                     log.seek(0)
                     raise RoadsError(f"osrm-routed did not start: {failure_text(process.returncode, log.read())}")
                 time.sleep(CHECK_EVERY_S)
-            yield f"http://{HOST}:{port}", process.pid
+            yield f"http://{HOST}:{port}"
         finally:
             process.kill()
 

@@ -108,7 +108,7 @@ def _write_tables(
 
 
 def _routes(osrm: Osrm, graph: Path, points: Floats) -> Routes:
-    with running_routed(osrm, graph) as (url, _):
+    with running_routed(osrm, graph) as url:
         return routes_between(url, points, points)
 
 

@@ -102,7 +102,7 @@ def test_places_in_a_closed_car_park_or_a_one_way_dead_end_use_the_streets_nearb
 def test_neither_the_table_nor_the_router_has_places_in_tunnels_or_on_ferries(roads) -> None:
     places = np.array([TOWN.place(0, -3), TOWN.place(4, 7)])
     assert roads.street_distances_m(*places.T) == pytest.approx([3 * BLOCK_M] * 2, abs=100)
-    with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(roads.path), Profile.CAR)) as (url, _):
+    with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(roads.path), Profile.CAR)) as url:
         snapped = osrm.routes_between(url, places, places).snapped
     assert snapped == pytest.approx(np.array([TOWN.place(0, 0), TOWN.place(4, 4)]), abs=1e-5)
 
@@ -211,7 +211,7 @@ def test_a_failed_installation_says_why_and_leaves_nothing(tmp_path, monkeypatch
     ],
 )
 def test_rounds_by_the_table_choose_nearly_as_well_as_by_osrms_times(extract) -> None:
-    outcome = gig("bench", "roads", *extract, "--jobs", 50, "--couriers", 250, "--json")
+    outcome = gig("bench", "roads", *extract, "--jobs", 50, "--couriers", 250, "--rounds", 1, "--json")
     assert outcome.exit_code == 0, outcome.output
     result = json.loads(outcome.stdout)
     assert result["pickup_error_median_s"] <= 20

@@ -1,0 +1,98 @@
+"""A part of `gig bench roads`: price quotes through OSRM as a server does, and watch the event loop and the memory."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import secrets
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import psutil
+from prometheus_client import Histogram
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.ids import SECRET_BYTES
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market
+from dispatcher.market.travel.speeds import PROFILES
+from geo.travel.models import Profile
+from geo.travel.roads.files import folder_of
+from geo.travel.roads.table import RoadTable
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.benchmarks.harness import Result
+from matching.problem import OpenJobs
+from services.routing.router import RouterConfig, Routers
+from services.worker.host.routes import Routes
+
+NOW_US = 1_800_000_000 * SECOND
+# Seconds between two looks at the event loop.
+LOOK_EVERY_S = 0.001
+
+
+async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> Result:
+    """Quote the jobs, and return ``peak_mib`` and ``loop_blocked_ms_max``. Raises RuntimeError if OSRM prices none."""
+    tasks: list[asyncio.Task[None]] = []
+    routers = Routers(lambda work: tasks.append(asyncio.create_task(work)), Histogram("router", "", registry=None))
+    router = routers.of(RouterConfig(network=table.path, profiles=(profile,)))
+    routes, stalls_s = Routes(table, router), [0.0]
+    try:
+        await router.servers[0].checked.wait()
+        market = Market.new(routes.roads)
+        market.apply(market.opening("bench", policy.load("plain"), NOW_US, secret=secrets.token_bytes(SECRET_BYTES)))
+        quotes = _quotes(jobs, profile)
+        await _quote(market, routes, quotes[0])  # the first one compiles the checks of the contract
+        tasks.append(asyncio.create_task(_watch_loop(stalls_s)))
+        for command in quotes[1:]:
+            await _quote(market, routes, command)
+            await asyncio.sleep(LOOK_EVERY_S)
+        if not router.routes:
+            raise RuntimeError(f"OSRM has priced no quote: the router {router.servers[0].problem or 'was too slow'}")
+        return {"peak_mib": _peak_mib(table, profile), "loop_blocked_ms_max": round(max(stalls_s) * 1000, 1)}
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+
+def _quotes(jobs: OpenJobs, profile: Profile) -> Sequence[commands.QuoteJob]:
+    def place(latitude: float, longitude: float) -> types_pb.Place:
+        return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
+
+    vehicles = [types_pb.VehicleType.Name(vehicle) for vehicle, own in PROFILES.items() if own is profile]
+    spec = partial(job_pb.JobSpec, kind=types_pb.JOB_KIND_DELIVERY, vehicle_types=vehicles)
+    pickups, dropoffs = map(place, jobs.latitude, jobs.longitude), map(place, jobs.to_latitude, jobs.to_longitude)
+    return [
+        commands.QuoteJob(job_id=f"job-{number}", client_id=f"client-{number}", spec=spec(pickup=start, dropoff=end))
+        for number, (start, end) in enumerate(zip(pickups, dropoffs, strict=True))
+    ]
+
+
+async def _quote(market: Market, routes: Routes, command: commands.QuoteJob) -> None:
+    async def attempt(may_wait: bool) -> None:
+        market.apply(routes.decided(partial(market.decide, command, NOW_US), may_wait))
+
+    with suppress(DispatchError):  # a random trip may have no route
+        await routes.with_answers(attempt)
+
+
+async def _watch_loop(stalls_s: list[float]) -> None:
+    """Note how late the event loop runs a timer, until cancelled."""
+    while True:
+        due_s = time.perf_counter() + LOOK_EVERY_S
+        await asyncio.sleep(LOOK_EVERY_S)
+        stalls_s.append(time.perf_counter() - due_s)
+
+
+def _peak_mib(table: RoadTable, profile: Profile) -> int:
+    """Return the memory for serving a profile: the most that its osrm-routed has used, and its whole table."""
+    routed = next(child for child in psutil.Process().children() if child.name() == "osrm-routed")
+    peak_kib = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{routed.pid}/status").read_text("utf-8-sig"))[0]
+    files = folder_of(table.path).glob(f"{profile.name.lower()}.*.npy")
+    return round((int(peak_kib) * 1024 + sum(file.stat().st_size for file in files)) / 2**20)
