@@ -13,6 +13,7 @@ from math import ceil
 import numpy as np
 from scipy.spatial import cKDTree
 
+from geo.travel.roads.model import by_profile
 from geo.units import Ints
 from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.graph import Pairs, distinct, rank_in_group
@@ -74,7 +75,12 @@ class CourierPoints:
         self.speed_class = (np.log(self.pace / fastest) / np.log(CLASS_WIDTH)).astype(np.int64)
         least_paces = fastest * CLASS_WIDTH ** np.arange(self.speed_class.max(initial=-1) + 1)
         reach_s = float(problem.reach_s().max(initial=problem.max_reach_s))
-        self.radius = np.array([travel.radius(reach_s / pace, problem.at_s) for pace in least_paces])
+        self.radius = np.array(
+            [
+                by_profile(travel, couriers.profile[self.speed_class == number]).radius(reach_s / pace, problem.at_s)
+                for number, pace in enumerate(least_paces)
+            ]
+        )
         latitude, longitude = couriers.latitude, couriers.longitude
         self.owner = np.arange(self.count)
         if len(plans):
