@@ -39,7 +39,7 @@ def street_tiles_of(network: Path) -> Path:
 
 def network_beside(extract: Path) -> Path:
     """Return the usual path of an extract's network: its own, without the endings."""
-    return extract.parent / re.sub(r"(?<=.)(\.(osm|xml|pbf|gz|bz2))+$", "", extract.name)
+    return extract.parent / re.sub(r"(?<=.)(\.(osm|xml|pbf|gz|bz2))+\Z", "", extract.name)
 
 
 def prepare(

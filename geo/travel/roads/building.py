@@ -192,7 +192,7 @@ def _parts(routes: Routes) -> Ints:
         members, larger = label == first, part != NO_PART
         is_small = members.sum() < FRAGMENT_SHARE * sizes.max()
         if linked[first, larger].any() or (
-            is_small and cKDTree(places[larger]).query(places[members])[0].min() <= NEAR_M
+            is_small and np.min(cKDTree(places[larger]).query(places[members])[0]) <= NEAR_M
         ):
             continue
         part[members] = part.max() + 1

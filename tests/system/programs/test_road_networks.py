@@ -36,8 +36,8 @@ def prepare(extract: Path, *options: object):
     return gig("travel", "roads", extract, *options)
 
 
-def river_town() -> StreetMap:
-    """Return a town with a river between the columns 2 and 3. Cars cross it in row 4, and others also in row 0."""
+def river_city() -> StreetMap:
+    """Return a city with a river between the columns 2 and 3. Cars cross it in row 4, and others also in row 0."""
     streets = StreetMap()
     for row in range(5):
         streets.way((row, 0), (row, 1), (row, 2), name=f"Row {row}")
@@ -51,17 +51,17 @@ def river_town() -> StreetMap:
     streets.way((4, 4), (4, 14), highway="", route="ferry", duration="00:20", motorcar="yes", foot="yes")
     streets.way((4, 14), (4, 16))
     streets.way((20, 0), (20, 3))  # an island
-    streets.way((0.5, 0.4), (0.5, 0.6), highway="service")  # a car park without an entrance
+    streets.way((0.5, 0.4), (0.5, 0.6), highway="service")  # a car park that no street leads to
     streets.way((0, 4), (-1, 4), oneway="yes")
     return streets
 
 
-TOWN = river_town()
+CITY = river_city()
 
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory) -> dict:
-    outcome = prepare(TOWN.write(tmp_path_factory.mktemp("roads") / "town.osm"), "--json")
+    outcome = prepare(CITY.write(tmp_path_factory.mktemp("roads") / "city.osm"), "--json")
     assert outcome.exit_code == 0, outcome.output
     return json.loads(outcome.stdout)
 
@@ -87,30 +87,30 @@ def roads(prepared) -> RoadTable:
     ],
 )
 def test_legs_follow_the_streets_of_their_profile(roads, profile, start, end, blocks) -> None:
-    assert TOWN.blocks(roads.on(profile), start, end) == pytest.approx(blocks, abs=0.5)
+    assert CITY.blocks(roads.on(profile), start, end) == pytest.approx(blocks, abs=0.5)
 
 
 def test_a_ferry_takes_its_time(roads) -> None:
-    assert roads.leg(*TOWN.place(4, 3.5), *TOWN.place(4, 15), 0.0)[1] == pytest.approx(1_250, abs=100)
+    assert roads.leg(*CITY.place(4, 3.5), *CITY.place(4, 15), 0.0)[1] == pytest.approx(1_250, abs=100)
 
 
 @pytest.mark.parametrize("place", [(0.5, 0.5), (-1, 4)])
 def test_places_in_a_closed_car_park_or_a_one_way_dead_end_use_the_streets_nearby(roads, place) -> None:
-    assert max(TOWN.blocks(roads, place, (2, 2)), TOWN.blocks(roads, (2, 2), place)) < 12
+    assert max(CITY.blocks(roads, place, (2, 2)), CITY.blocks(roads, (2, 2), place)) < 12
 
 
 def test_neither_the_table_nor_the_router_has_places_in_tunnels_or_on_ferries(roads) -> None:
-    places = np.array([TOWN.place(0, -3), TOWN.place(4, 7)])
+    places = np.array([CITY.place(0, -3), CITY.place(4, 7)])
     assert roads.street_distances_m(*places.T) == pytest.approx([3 * BLOCK_M] * 2, abs=100)
     with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(roads.path), Profile.CAR)) as url:
         snapped = osrm.routes_between(url, places, places).snapped
-    assert snapped == pytest.approx(np.array([TOWN.place(0, 0), TOWN.place(4, 4)]), abs=1e-5)
+    assert snapped == pytest.approx(np.array([CITY.place(0, 0), CITY.place(4, 4)]), abs=1e-5)
 
 
 def test_the_command_names_the_network_its_profiles_and_its_islands(prepared) -> None:
-    assert prepared["network"] == "town"
+    assert prepared["network"] == "city"
     assert [each["profile"] for each in prepared["profiles"]] == ["car", "bicycle", "foot"]
-    assert [each["latitude"] for each in prepared["islands"]] == pytest.approx([TOWN.place(20, 0)[0]] * 3, abs=1e-4)
+    assert [each["latitude"] for each in prepared["islands"]] == pytest.approx([CITY.place(20, 0)[0]] * 3, abs=1e-4)
 
 
 def test_the_streets_of_a_network_are_map_tiles(roads) -> None:
