@@ -17,7 +17,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.replay.day import Day, prepare
 from load_tests.research.simulation.replay.roster import VEHICLES
-from load_tests.research.simulation.replay.travel import OnRoads, has_usual_speed
+from load_tests.research.simulation.replay.travel import SimulatedRoads, has_usual_speed
 from load_tests.research.traces.columns import places_of
 from load_tests.research.traces.describing import location_warnings
 from load_tests.research.traces.reading import Trace
@@ -47,7 +47,7 @@ def adapt_policy(
         adapted.travel.straight_line.CopyFrom(
             policy_pb.StraightLineTravel(circuity=travel.circuity, speeds_mps=travel.speeds_mps)
         )
-    elif isinstance(travel, OnRoads) and not own_travel:
+    elif isinstance(travel, SimulatedRoads) and not own_travel:
         adapted.travel.roads.CopyFrom(
             policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
         )

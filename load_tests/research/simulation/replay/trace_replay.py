@@ -13,7 +13,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import longest_shift_us
 from dispatcher.market.jobs.schedule import schedule
-from dispatcher.market.travel.speeds import model_mps, pace
+from dispatcher.market.travel.speeds import PROFILES, model_mps, pace
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -28,7 +28,7 @@ from load_tests.research.simulation.replay.idle_time import IdleTime, SimulatedC
 from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.recorded_reviews import RecordedReviews
 from load_tests.research.simulation.replay.scenario import Scenario, seats_of, usual_capacity
-from load_tests.research.simulation.replay.travel import OnRoads
+from load_tests.research.simulation.replay.travel import SimulatedRoads
 from services.runtime.process import rare_collections
 from services.runtime.progress import ProgressCallback, ignore_progress
 
@@ -252,8 +252,10 @@ class TraceReplay(Simulation):
         return self._leg_s(courier, latitude, longitude, now)
 
     def _leg_s(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> float:
-        """Return how long a courier drives to a position, at their own pace."""
+        """Return how long a courier drives to a position, on their routes and at their pace."""
         travel, profile = self.scenario.day.travel, queries.courier(self.market, courier.courier_id).profile
+        if isinstance(travel, SimulatedRoads):
+            travel = travel.on(PROFILES[profile.vehicle_type])
         _, seconds = travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
         return seconds * pace(self.policy.travel, profile, model_mps(travel, now))
 
@@ -417,7 +419,7 @@ def replay_day(
     """
     travel = scenario.day.travel
     # With a travel model of its own, the policy does not know the roads on which its couriers drive.
-    table = travel.roads if isinstance(travel, OnRoads) and scenario.policy.travel.HasField("roads") else None
+    table = travel.roads if isinstance(travel, SimulatedRoads) and scenario.policy.travel.HasField("roads") else None
     market = Market.new(Roads(table))
     record = Record(market, keeps_jobs, log)
     replay = TraceReplay(market, scenario, record.add)

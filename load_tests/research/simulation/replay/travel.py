@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import ceil, isfinite
 
 import numpy as np
@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 from dispatcher.core.times import SECOND
 from geo.travel.evaluation import Trips, without_implausible
 from geo.travel.learned import HourlyTravel, fitted_hours
-from geo.travel.models import EARTH_RADIUS_M, Planar, StraightLine, TravelTime, great_circle_m
+from geo.travel.models import EARTH_RADIUS_M, Planar, Profile, StraightLine, TravelTime, great_circle_m
 from geo.travel.roads.table import RoadTable
 from geo.travel.trip_times import HOURS
 from geo.travel.trips import LONGEST_M, SHORTEST_M, interquartile_ratio, plausible
@@ -106,7 +106,7 @@ def fitted(trips: RecordedTrips) -> StraightLine:
 
 def has_usual_speed(travel: TravelTime) -> bool:
     """Return whether a trace's travel model has the speed of city traffic, for lack of recorded trips."""
-    line = travel.without_route if isinstance(travel, OnRoads) else travel
+    line = travel.without_route if isinstance(travel, SimulatedRoads) else travel
     return isinstance(line, StraightLine) and line.speeds_mps == (SPEED_MPS,)
 
 
@@ -124,7 +124,7 @@ OUTSIDE_M = 1_000.0
 
 
 @dataclass(frozen=True, slots=True)
-class OnRoads:
+class SimulatedRoads:
     """The travel times of simulated couriers. Implements ``geo.travel.models.TravelTime``.
 
     ``without_route``: the fallback model for legs that have no route. A policy that estimates with straight lines can
@@ -136,6 +136,10 @@ class OnRoads:
     without_route: TravelTime
     half_pickup_service_s: float = 0.0
     half_dropoff_service_s: float = 0.0
+
+    def on(self, profile: Profile) -> SimulatedRoads:
+        """Return the times along the routes of a profile."""
+        return replace(self, hourly=replace(self.hourly, base=self.roads.on(profile)))
 
     def legs(
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
@@ -159,10 +163,10 @@ class OnRoads:
         return self.hourly.radius(seconds, at_s)
 
 
-def on_roads(trace: Trace, roads: RoadTable) -> OnRoads:
+def on_roads(trace: Trace, roads: RoadTable) -> SimulatedRoads:
     """Return the travel times of a trace on a network."""
     trips = trips_inside(direct_requests(trace), roads, MOST_TRIPS)
-    return OnRoads(roads, fitted_hours(roads, trips), travel_of(trace))
+    return SimulatedRoads(roads, fitted_hours(roads, trips), travel_of(trace))
 
 
 def coverage_warnings(trace: Trace, roads: RoadTable) -> Iterator[str]:

@@ -16,11 +16,14 @@ from dispatcher import policy as policies
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.files import read_log
 from dispatcher.market import Market, queries
+from geo.travel.models import Profile
+from geo.travel.roads.model import Roads
 from geo.travel.roads.table import RoadTable
+from gig.v1 import types_pb2 as types_pb
 from load_tests.research.experiments.design import Experiment, Variant, planned_runs
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario
-from load_tests.research.simulation.replay.trace_replay import replay_day
+from load_tests.research.simulation.replay.trace_replay import TraceReplay, replay_day
 from load_tests.research.simulation.replay.travel import on_roads
 from load_tests.research.simulation.replay.travel_error import travel_error
 from load_tests.research.traces.columns import places_of, utc_us
@@ -28,7 +31,7 @@ from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace
 from services.cli.main import app
 from tests.support.days import write_day
-from tests.support.street_maps import StreetMap
+from tests.support.street_maps import MPS, StreetMap
 
 DAY = generated_day(30, 12, seed=1, hours=(8, 9))
 CORNER = (49.96, 7.94)
@@ -67,6 +70,25 @@ def test_estimates_and_driving_follow_the_streets(folder, roads, tmp_path) -> No
         metres, seconds = roads.leg(start.latitude, start.longitude, end.latitude, end.longitude, 0.0)
         assert job.trip_distance_metres == round(metres)
         assert (micros(job.end_time) - micros(job.pickup_time)) / SECOND == pytest.approx(seconds, abs=0.01)
+
+
+def test_simulated_cyclists_need_the_times_of_their_own_profile(tmp_path) -> None:
+    roads = StreetMap(CORNER).grid(16, step=3).prepared(tmp_path, profiles=(Profile.CAR, Profile.BICYCLE))
+    column = DAY.shifts.schema.get_field_index("vehicle")
+    field = DAY.shifts.schema.field(column)
+    shifts = DAY.shifts.set_column(column, field, pa.array(["bicycle"] * DAY.shifts.num_rows, field.type))
+    chosen = policies.load("plain")
+    next(row for row in chosen.capacities if row.vehicle_type == types_pb.VEHICLE_TYPE_BICYCLE).capacity.persons = 4
+    scenario = prepare_scenario(replace(DAY, shifts=shifts), chosen, settings.load("fixed"), 1, roads=roads)
+    market = Market.new(Roads(roads))
+    TraceReplay(market, scenario, lambda _events: None).run()
+    jobs = [
+        job for name in scenario.day.requests.ids if (job := queries.find_job(market, name)) and job.pickup_time.seconds
+    ]
+    assert len(jobs) > 5
+    for job in jobs:
+        seconds = (micros(job.end_time) - micros(job.pickup_time)) / SECOND
+        assert job.trip_distance_metres / seconds == pytest.approx(MPS[Profile.BICYCLE], rel=0.02)
 
 
 def at_half_speed(day: Trace, roads: RoadTable) -> Trace:
