@@ -54,6 +54,8 @@ NO_SUCH_EVENTS = {
     "gig_trips": "the policy may not learn travel times",
     "gig_decline_penalty": "nobody may have declined where another completed",
     "gig_ratings_excluded": "all ratings may count",
+    "gig_router_": "the market has no roads",
+    "gig_road_prices": "the market has no roads",
     "ALERTS": "no alert may be firing",
     "changes(": "the server and its policy stay the same",
 }
