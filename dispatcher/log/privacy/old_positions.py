@@ -112,7 +112,6 @@ class PositionRewriter:
         if rewrite is not None:
             rewrite(self, event)
         rewrite_places(event, self.rounding)
-        event.ClearField("road_legs")  # their checksums would reveal the true positions
         number = self._end_shift(event)
         if number is not None:
             self.positions.grow_to(number)
@@ -207,13 +206,15 @@ def rewrite_places(record: Message, rounding: Rounding) -> None:
     """Round all ``Position`` messages of a record at any depth, in place.
 
     Also remove the labels of places, the contents of jobs and the references to photos and signatures, which can say as
-    much about where people live.
+    much about where people live, and an event's legs, whose checksums and lengths reveal the true positions.
     """
     if isinstance(record, types_pb.Position):
         e7 = np.array([round(record.latitude * E7), round(record.longitude * E7)], np.int64)
         latitude, longitude = (rounding(e7) / E7).tolist()
         record.latitude, record.longitude = max(min(latitude, 90.0), -90.0), max(min(longitude, 180.0), -180.0)
         return
+    if isinstance(record, events_pb.Event):
+        record.ClearField("road_legs")
     if isinstance(record, types_pb.Place):
         record.ClearField("label")
     if isinstance(record, job_pb.JobSpec):

@@ -53,6 +53,14 @@ def test_the_positions_of_couriers_are_rounded_or_removed() -> None:
     assert not feed.redact(events_pb.Event(round_settled=round_)).round_settled.moved_latitude_e7_deltas
 
 
+def test_no_leg_of_a_road_reveals_an_exact_position() -> None:
+    legs = [events_pb.RoadLeg(checksum=1, metres=2, seconds=3)]
+    skipped = events_pb.EventSkipped(original=events_pb.Event(road_legs=legs))
+    assert "road_legs" not in str(
+        FeedRedaction(SECRET, 2).redact(events_pb.Event(road_legs=legs, event_skipped=skipped))
+    )
+
+
 def test_the_pseudonym_of_a_person_depends_on_the_market() -> None:
     one, same, other = (FeedRedaction(secret, 2).redact(placed()) for secret in (SECRET, SECRET, SECRET[::-1]))
     assert one.job_placed.job.client_id == same.job_placed.job.client_id != other.job_placed.job.client_id
