@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 from enum import StrEnum
@@ -16,10 +17,8 @@ from geo.travel.roads.model import Route, RouteQuery
 from geo.units import Point
 from services.runtime.logs import redact_error
 
-# Wall seconds for one request, including its wait for a free connection.
-LIMIT_S = 1.0
-# The most requests in progress at one server.
-CONNECTIONS = 16
+# Wall seconds for one request, and the most bytes of its response: a line of about 100,000 points.
+LIMIT_S, MOST_BYTES = 1.0, 2 << 20
 # osrm-routed closes a connection that is idle for 5 s. The client closes it first.
 KEEP_ALIVE_S = 3.0
 
@@ -48,7 +47,7 @@ class NotUnderstood(RouterError):
 
 def new_session() -> aiohttp.ClientSession:
     """Return the connections that all routers of a process share. Call it in a running event loop."""
-    connector = aiohttp.TCPConnector(limit=0, limit_per_host=CONNECTIONS, keepalive_timeout=KEEP_ALIVE_S)
+    connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=KEEP_ALIVE_S)
     return aiohttp.ClientSession(connector=connector, timeout=aiohttp.ClientTimeout(total=LIMIT_S))
 
 
@@ -88,8 +87,8 @@ class RouterClient:
         try:
             async with send(query, with_line) as response:
                 try:
-                    return read_response(await response.json(content_type=None), with_line)
-                except (ValueError, LookupError, TypeError, AttributeError):
+                    return read_response(json.loads(await _body(response)), with_line)
+                except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError):
                     text = f"does not respond as OSRM or Valhalla do (HTTP status {response.status})"
                     raise NotUnderstood(text) from None
         except TimeoutError:
@@ -120,10 +119,20 @@ class RouterClient:
         return base.joinpath(path).with_query(base.query)
 
 
+async def _body(response: aiohttp.ClientResponse) -> bytearray:
+    """Return the body of a response. Raises ValueError beyond MOST_BYTES."""
+    body = bytearray()
+    async for chunk in response.content.iter_any():
+        body += chunk
+        if len(body) > MOST_BYTES:
+            raise ValueError("the response is too long")
+    return body
+
+
 def read_response(response: Mapping[str, Any], with_line: bool) -> tuple[Route, list[Point]] | None:
     """Return the route in a response and its points, or None if the router has found no route.
 
-    Raises ValueError, LookupError, TypeError or AttributeError for a response of another form.
+    Raises ValueError, LookupError, TypeError, AttributeError or OverflowError for a response of another form.
     """
     if response["code"] in NO_ROUTE:
         return None

@@ -11,6 +11,7 @@ from pathlib import Path
 from time import monotonic
 from typing import Any
 from urllib.parse import urlsplit
+from weakref import WeakValueDictionary
 
 import aiohttp
 from prometheus_client import Histogram
@@ -26,6 +27,8 @@ from services.routing.servers import OwnServer, WatchedServer
 # The most answers that a router keeps, and for how many wall seconds. They hold positions, and maps change.
 MOST_ROUTES, KEEP_S = 20_000, 600.0
 FORGET_EVERY_S = 60.0
+# The most requests in progress for one caller, so that a flood of orders leaves connections to the others.
+PER_CALLER = 6
 # Wall seconds that the start of a market waits for its router.
 START_S = 10.0
 # In a URL, this stands for the name of a profile.
@@ -54,6 +57,7 @@ class Router:
         # When each answer came, in monotonic seconds, the oldest first.
         self._answered: deque[tuple[float, RouteQuery]] = deque()
         self._asking: dict[RouteQuery, asyncio.Task[None]] = {}
+        self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     @property
     def profiles(self) -> tuple[Profile, ...]:
@@ -72,15 +76,17 @@ class Router:
                 for server in self.servers:
                     await server.checked.wait()
 
-    async def fetch(self, queries: Iterable[RouteQuery], limit_s: float) -> bool:
+    async def fetch(self, queries: Iterable[RouteQuery], limit_s: float, caller_id: str = "") -> bool:
         """Add the answers to ``routes``, and wait for them at most ``limit_s`` wall seconds.
 
-        Return whether all have come. Later answers are still added.
+        Return whether all have come. Requests that have not begun by then are dropped. ``caller_id``: the person who
+        needs the answers; empty for the market itself.
         """
         wanted = [query for query in queries if query not in self.routes and self.is_up(query.profile)]
+        turns, until_s = self._turns.setdefault(caller_id, asyncio.Semaphore(PER_CALLER)), monotonic() + limit_s
         for query in wanted:
             if query not in self._asking:
-                self._asking[query] = asyncio.create_task(self._ask(query))
+                self._asking[query] = asyncio.create_task(self._ask(query, turns, until_s))
         if wanted:
             await asyncio.wait([self._asking[query] for query in wanted], timeout=limit_s)
         return all(query in self.routes for query in wanted)
@@ -97,9 +103,10 @@ class Router:
             await asyncio.sleep(FORGET_EVERY_S)
             self._forget()
 
-    async def _ask(self, query: RouteQuery) -> None:
+    async def _ask(self, query: RouteQuery, turns: asyncio.Semaphore, until_s: float) -> None:
         try:
-            route = await self._by_profile[query.profile].ask(lambda client: client.route(query))
+            async with turns:
+                route = await self._by_profile[query.profile].ask(lambda client: client.route(query), until_s)
         finally:
             del self._asking[query]
         if route is not None:

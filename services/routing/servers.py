@@ -11,6 +11,7 @@ import subprocess
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import cache
+from math import inf
 from pathlib import Path
 from tempfile import TemporaryFile
 from time import monotonic
@@ -30,6 +31,8 @@ T = TypeVar("T")
 
 # --- Any server
 
+# The most requests in progress at one server, besides its probe.
+CONNECTIONS = 16
 # A server is down after this many failed requests in a row.
 FAILURES = 3
 # Wall seconds between two probes: of a server that is down, and of one that is up.
@@ -48,12 +51,19 @@ class WatchedServer:
         self.is_up, self.problem, self.down_since_s = False, "", monotonic()
         self.checked = asyncio.Event()
         self._failures, self._failed = 0, asyncio.Event()
+        self._connections = asyncio.Semaphore(CONNECTIONS)
 
-    async def ask(self, request: Callable[[RouterClient], Awaitable[T]]) -> T | None:
-        """Return the result of a request, or None if it fails."""
+    async def ask(self, request: Callable[[RouterClient], Awaitable[T]], until_s: float = inf) -> T | None:
+        """Return the result of a request, or None if it fails or cannot begin by ``until_s`` (monotonic seconds).
+
+        A wait for a free connection is no failure of the server.
+        """
         try:
-            with self._seconds.time():
-                result = await request(self.client)
+            async with self._connections:
+                if not self.is_up or monotonic() > until_s:
+                    return None
+                with self._seconds.time():
+                    result = await request(self.client)
         except RouterError as error:
             self._failures += 1
             self._failed.set()

@@ -326,10 +326,10 @@ class MarketHost:
         self.served.apply_and_append(events)
 
     def _resume(self) -> None:
+        events = self.market.resuming(self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES))
         if queries.used_roads(self.market) and not self.served.routes.roads.profiles:
             text = "market %r used roads, but this server has none: trips are now straight lines. Set --roads"
             log.warning(text, self.market_id)
-        events = self.market.resuming(self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES))
         self.served.apply_and_append(events)
 
     async def _load_and_resume(self) -> None:

@@ -1,7 +1,7 @@
 """Give a market the router's answers: note the legs that a decision lacks, fetch them, and decide again.
 
 The market is pure, so a decision that lacks a leg changes nothing and can be dropped. Without an answer in time, the
-market measures the leg by its table or by the straight line, and the job says so.
+market measures all its legs by the table or by straight lines, and the job says so.
 """
 
 from __future__ import annotations
@@ -47,10 +47,11 @@ class Routes:
         self.roads = Roads(table) if router is None else Roads(table, router.profiles, router.routes)
         self.prices: Counter[int] = Counter()
 
-    async def with_answers(self, attempt: Callable[[bool], Awaitable[T]]) -> T:
+    async def with_answers(self, attempt: Callable[[bool], Awaitable[T]], caller_id: str = "") -> T:
         """Return the result of ``attempt(may_wait)``. Repeat it after each wait for the router.
 
         The attempt passes ``may_wait`` to ``decided``. It must check again all that can change during a wait.
+        ``caller_id``: as for ``Router.fetch``.
         """
         if self.router is not None:
             until_s = None
@@ -60,27 +61,38 @@ class Routes:
                 except RoutesMissing as missing:
                     queries = missing.queries
                 until_s = until_s or monotonic() + WAIT_S
-                if not await self.router.fetch(queries, until_s - monotonic()):
+                if not await self.router.fetch(queries, until_s - monotonic(), caller_id):
                     break
         return await attempt(False)
 
     def decided(self, decide: Callable[[], T], may_wait: bool) -> T:
-        """Return ``decide()``, which changes nothing. Raise RoutesMissing if it lacks legs and ``may_wait``."""
+        """Return ``decide()``, which changes nothing. Raise RoutesMissing if it lacks legs and ``may_wait``.
+
+        A decision that still lacks a leg uses none of the router's. Otherwise a change of a job would cost the
+        difference between the router and the estimate.
+        """
         roads, router = self.roads, self.router
-        if router is None or not may_wait:
+        if router is None:
             return decide()
         roads.router_profiles = router.profiles  # they are known once the router has responded
         noted: set[RouteQuery] = set()
         roads.missing = noted
         try:
             result = decide()
-        except DispatchError:  # the router may know a route or a street that the table does not
-            _raise_if_missing(router, noted)
-            raise
+            if not noted:
+                return result
+        except DispatchError:  # the router may know a street that the table does not
+            if not noted:
+                raise
         finally:
             roads.missing = None
-        _raise_if_missing(router, noted)
-        return result
+        if may_wait and (queries := [query for query in noted if router.is_up(query.profile)]):
+            raise RoutesMissing(queries)
+        roads.routes = {}
+        try:
+            return decide()
+        finally:
+            roads.routes = router.routes
 
     async def legs_through(self, points: Sequence[Point], profile: Profile) -> list[job_pb.RouteLeg]:
         """Return the line between each two points: the router's, or else a straight one.
@@ -102,8 +114,3 @@ class Routes:
             for event in events:
                 if (kind := event.WhichOneof("body")) in ("job_quoted", "job_placed"):
                     self.prices[getattr(event, kind).job.trip_source] += 1
-
-
-def _raise_if_missing(router: Router, noted: Iterable[RouteQuery]) -> None:
-    if queries := [query for query in noted if router.is_up(query.profile)]:
-        raise RoutesMissing(queries)

@@ -139,10 +139,11 @@ class ServedMarket:
         refuses the command, MarketUnavailable, and Exhausted after too many wrong codes for a job.
         """
         carry_out = partial(self._carry_out, command, view)
+        caller_id = "" if command.request is None else command.request.caller_id
         if isinstance(command, commands.ReportProgress) and command.progress.code:
             with self._wrong_codes.attempt(command.courier_id, command.progress.job_id):
-                return await self.routes.with_answers(carry_out)
-        return await self.routes.with_answers(carry_out)
+                return await self.routes.with_answers(carry_out, caller_id)
+        return await self.routes.with_answers(carry_out, caller_id)
 
     async def _carry_out(self, command: commands.Command, view: Callable[[Market], T], may_wait: bool) -> T:
         await self._readiness.confirm()

@@ -10,6 +10,7 @@ import pytest
 from geo.travel.models import Profile
 from geo.travel.roads.model import Route, RouteQuery
 from services.routing import router as router_module
+from services.routing.client import MOST_BYTES
 from tests.support.hosting import calls_of
 from tests.support.kit import HERE, north
 from tests.support.valhalla import METRES, SECONDS, valhalla
@@ -43,9 +44,29 @@ async def test_a_leg_is_asked_for_once_and_only_the_newest_answers_are_kept(monk
     assert (len(server.requests), list(router.routes)) == (len(LEGS), LEGS[-2:])
 
 
+async def test_a_flood_of_one_caller_neither_delays_others_nor_counts_as_a_failure() -> None:
+    flood = [RouteQuery(HERE, north(0, number), Profile.CAR) for number in range(1, 40)]
+    async with valhalla() as (server, router):
+        server.responding.clear()
+        flooding = asyncio.create_task(router.fetch(flood, 60, "eve"))
+        await server.asked.wait()
+        assert not await router.fetch(LEGS[1:], 0, "eve")
+        waiting = asyncio.create_task(router.fetch(LEGS[:1], 60, "ann"))
+        while len(server.requests) <= router_module.PER_CALLER:
+            server.asked.clear()
+            await server.asked.wait()
+        assert LEGS[0].end[0] in [request["locations"][1]["lat"] for request in server.requests]
+        server.responding.set()
+        assert all(await asyncio.gather(flooding, waiting))
+        assert router.is_up(Profile.CAR)
+    assert not router.routes.keys() & LEGS[1:], "nobody waited for them any more"
+
+
 @pytest.mark.parametrize(
     "failure",
     [
+        pytest.param("[" * 100_000, id="nested"),
+        pytest.param(" " * MOST_BYTES + '{"code": "NoRoute"}', id="long"),
         "<html>Bad Gateway</html>",
         "[]",
         '{"code": "Ok", "routes": [{"distance": NaN, "duration": 1}], "waypoints": [{"distance": 0}, {"distance": 0}]}',

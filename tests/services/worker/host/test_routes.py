@@ -125,6 +125,15 @@ async def test_a_change_that_was_priced_without_the_router_marks_its_job(pool) -
         assert queries.job(market.host.market, "job").trip_source == job_pb.TRIP_SOURCE_TABLE
 
 
+async def test_a_change_never_costs_the_difference_between_the_router_and_the_table(pool) -> None:
+    async with valhalla() as (server, router), broken_market(pool, table=RiverCity(), router=router) as market:
+        assert (await place(market, dropoff=north(1_000))).trip_distance_metres == METRES
+        server.failure = "down"
+        nearer = job_service_pb.Dropoff(place=place_at(north(800)))
+        await market.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=nearer))
+        assert queries.job(market.host.market, "job").change.fare_difference_minor_units <= 0
+
+
 async def test_a_line_has_the_routers_legs_and_straight_ones_where_it_has_no_route() -> None:
     async with valhalla() as (_, router):
         legs = await Routes(None, router).legs_through([HERE, north(100, 100), (45.46, 9.19)], Profile.FOOT)
