@@ -64,7 +64,7 @@ class Position(Filter):
 
 
 class Vehicle(CapabilityFilter):
-    """The courier drives a vehicle that the job asks for."""
+    """The courier drives a vehicle that the job asks for, and that has a route over the job's stops."""
 
     number = EligibilityFilter.VEHICLE
     why_job_waits = "with another type of vehicle than the job needs"
@@ -72,10 +72,20 @@ class Vehicle(CapabilityFilter):
     constraint = Constraint("vehicle", "the job needs another type of vehicle")
 
     def needs(self) -> Ints:
-        return self.jobs.needs.vehicles[:, None]
+        return np.column_stack([self.jobs.needs.vehicles, *self._has_route])
 
     def passes(self, job: int) -> Bools:
-        return np.asarray(self.couriers.capabilities.vehicles & self.jobs.needs.vehicles[job], bool)
+        is_asked_for = np.asarray(self.couriers.capabilities.vehicles & self.jobs.needs.vehicles[job], bool)
+        has_route = self._has_route[:, job]
+        return is_asked_for if has_route.all() else is_asked_for & has_route[self.couriers.profile]
+
+    @cached_property
+    def _has_route(self) -> Bools:
+        """Shape (profiles, jobs), or no rows if all couriers take the routes that price jobs by default."""
+        if not self.couriers.profile.any():
+            return np.ones((0, len(self.jobs)), bool)
+        has_route: Bools = np.isfinite(self.problem.rides().trip_s)
+        return has_route
 
 
 class Zone(CapabilityFilter):

@@ -19,10 +19,11 @@ _LINE = StraightLine(1.0, (PROFILE_MPS.item(Profile.CAR),))
 
 @dataclass(frozen=True)
 class RiverCity:
-    """Implements ``geo.travel.roads.model.RoadTimes``."""
+    """Implements ``geo.travel.roads.model.RoadTimes``. ``without_bridge``: profiles that cannot cross the river."""
 
     profile: Ints | int = Profile.CAR
     profiles: tuple[Profile, ...] = tuple(Profile)
+    without_bridge: tuple[Profile, ...] = ()
     name, digest = "river", b"river"
     half_pickup_service_s = half_dropoff_service_s = 0.0
     embed, radius = staticmethod(_LINE.embed), staticmethod(_LINE.radius)
@@ -33,8 +34,11 @@ class RiverCity:
     def legs(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float):
         from_y, to_y = ((np.asarray(lat) - HERE[0]) / _DEGREES[0] for lat in (from_lat, to_lat))
         from_x, to_x = ((np.asarray(lng) - HERE[1]) / _DEGREES[1] for lng in (from_lng, to_lng))
-        via_x = np.where((from_y < RIVER_M) == (to_y < RIVER_M), to_x, np.where(self.profile, 0.0, BRIDGE_M))
+        stays = (from_y < RIVER_M) == (to_y < RIVER_M)
+        via_x = np.where(stays, to_x, np.where(self.profile, 0.0, BRIDGE_M))
         metres = abs(to_y - from_y) + abs(via_x - from_x) + abs(to_x - via_x)
+        if self.without_bridge:
+            metres = np.where(~stays & np.isin(self.profile, self.without_bridge), np.inf, metres)
         return metres, metres / _LINE.speed(at_s)
 
     def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:

@@ -22,6 +22,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_stop_number
 from dispatcher.market.jobs.stops import FIRST, number_of, stop_text, stops_of, stops_passed, with_stops
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
+from dispatcher.market.travel.roads import lacks_route
 from dispatcher.money.prices import set_prices, surge_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -83,6 +84,8 @@ def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop,
     """Return the plan of the job's courier. Raise WrongState for new delays, and InvalidField for a barred vehicle."""
     if bars_vehicle(state, job):
         raise InvalidField(_FIELD, "lies in a zone that does not allow the vehicle of the job's courier", "ZONE")
+    if lacks_route(state, job):
+        raise InvalidField(_FIELD, "cannot be reached with the vehicle of the job's courier", "NO_WAY")
     # Measure existing delays against the new promise, so that extending the promise cannot hide a new delay.
     before = copied(state.jobs[job.job_id])
     if job.HasField("promise_time"):

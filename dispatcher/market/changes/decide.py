@@ -32,6 +32,7 @@ from dispatcher.market.jobs.checks import checked_again, held_job, job_of_client
 from dispatcher.market.jobs.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.scheduling.decide import end_with_terms, late_fee
+from dispatcher.market.travel.roads import lacked_router, lacks_route
 from dispatcher.money.ledger import CLIENT, lines_of
 from dispatcher.money.prices import append_line, applied_surge, set_prices
 from dispatcher.money.tariffs import Rates
@@ -156,26 +157,33 @@ def _quoted_edit(
     with checked_again(job_id=job.job_id):
         check_edit(state, job, change.spec, now_us, is_quoted=True)
         edit = edit_job(state, job, change.spec, shown, now_us, seeds=seeds, surge=applied_surge(change.after))
+    edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
     if (tariffs := state.rules_of(job).rates.get(job.spec.kind)) is not None:
-        fare = _quoted_price(job.fare, change.before.fare, change.after.fare, edit.job.fare, tariffs[0])
-        pay = _quoted_price(job.pay, change.before.pay, change.after.pay, edit.job.pay, tariffs[1])
-        if fare is None or pay is None:
+        fare = _quoted_price(job.fare, change.before.fare, change.after.fare)
+        pay = _quoted_price(job.pay, change.before.pay, change.after.pay)
+        edit.job.trip_source = max(edit.job.trip_source, change.after.trip_source)
+        is_near = _is_near(fare, edit.job.fare, tariffs[0]) and _is_near(pay, edit.job.pay, tariffs[1])
+        # Two prices do not compare if the router may have measured only one of them.
+        if not (is_near or lacked_router(state.roads, edit.job)):
             text = "the courier's route is no longer the one that was priced: ask for a new price"
             raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
         set_prices(edit.job, fare, pay, change.after.surge)
-        edit.job.trip_source = max(edit.job.trip_source, change.after.trip_source)
     plan = plan_after(state, edit.job, shown, now_us)
     keep_promise(state, edit, plan, now_us)
     return edit, plan
 
 
-def _quoted_price(present: Price, before: Price, after: Price, fresh: Price, rates: Rates) -> Price | None:
-    """Return the price ``after`` with the lines for waiting since the quote, or None if it is far from ``fresh``."""
+def _quoted_price(present: Price, before: Price, after: Price) -> Price:
+    """Return the price ``after`` with the lines for waiting since the quote."""
     price = copied(after)
     for line in present.lines[len(before.lines) :]:
         append_line(price, line)
+    return price
+
+
+def _is_near(quoted: Price, fresh: Price, rates: Rates) -> bool:
     slack = SLACK_KM * rates.per_km + SLACK_MINUTES * rates.per_minute
-    return price if abs(fresh.total.minor_units - price.total.minor_units) <= slack else None
+    return abs(fresh.total.minor_units - quoted.total.minor_units) <= slack
 
 
 def _late_fee(state: MarketState, edit: Edit, now_us: int) -> Postings | None:
@@ -310,6 +318,8 @@ def _obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -
         ]
     if bars_vehicle(state, changed):
         return ["a zone at a new stop does not allow the vehicle of your courier"]
+    if lacks_route(state, changed):
+        return ["the vehicle of your courier has no route to a new stop"]
     # The client has asked for the longer ride, and the right door matters more to them than a few seconds.
     broken = (
         one for one in plan.broken if one.job_id != changed.job_id or not (edit.is_minor or one.constraint == "ride")

@@ -44,6 +44,7 @@ from dispatcher.market.rounds.state import job_row
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.travel.roads import measured_leg, priced_profile
 from dispatcher.money.prices import Surge, add_detour, applied_surge, changed_price, price_job, set_prices
+from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 
@@ -114,9 +115,13 @@ def edit_job(
 
 
 def metres_between(state: MarketState, start: job_pb.Stop, end: job_pb.Stop) -> float:
-    """Return the length of the route between two stops, or infinity if there is none."""
-    metres, _ = _leg(state, job_pb.JobSpec(), point_of(start.place.position), point_of(end.place.position))
-    return metres if isfinite(metres) else inf
+    """Return how far two stops are apart. On roads it is the straight line, which no one-way street makes longer."""
+    here, there = _point(start), _point(end)
+    return one_great_circle_m(*here, *there) if state.roads.profiles else _leg(state, job_pb.JobSpec(), here, there)[0]
+
+
+def _point(stop: job_pb.Stop) -> Point:
+    return point_of(stop.place.position)
 
 
 def _leg(state: MarketState, spec: job_pb.JobSpec, start: Point, end: Point) -> tuple[float, float]:
@@ -130,7 +135,11 @@ def _corrected_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.
     old, new = stops_of(before), stops_of(after)
     if [_without(stop, "place", "details") for stop in old] != [_without(stop, "place", "details") for stop in new]:
         return inf
-    return sum(metres_between(state, *pair) for pair in zip(old, new, strict=True))
+    # A route can be shorter than the straight line, because a router moves its ends to streets.
+    return sum(
+        max(metres_between(state, start, end), _leg(state, after, _point(start), _point(end))[0])
+        for start, end in zip(old, new, strict=True)
+    )
 
 
 def _without(stop: job_pb.Stop, *names: str) -> job_pb.Stop:

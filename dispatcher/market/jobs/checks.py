@@ -125,15 +125,16 @@ def check_job(
     """Raise InvalidField or WrongState unless the market accepts a job. Everything that makes or alters one calls this.
 
     ``before``: the job without a change. Newer rules do not apply to its unchanged parts. ``is_quoted``:
-    the client asked earlier, so the earliest pickup may have passed. ``by_operator``: the client's account does not
-    matter. Errors name fields of ``spec``. ``trips.fill_trip`` then finds out whether a route exists.
+    the client asked earlier, so the earliest pickup may have passed, and the places were near enough to streets.
+    ``by_operator``: the client's account does not matter. Errors name fields of ``spec``. ``trips.fill_trip`` then
+    finds out whether a route exists.
     """
     if state.zones.zones:
         present = set() if before is None else {(end, *point_of(at)) for _, end, at in _uses(before)}
         for number, end, at in _uses(job):
             if (end, *point_of(at)) not in present:
                 check_zones(state.zones, at, end, field_of(number, "place.position"))
-    if state.roads.profiles:
+    if state.roads.profiles and not is_quoted:
         check_streets(state, job, set() if before is None else {point_of(at) for _, _, at in _uses(before)})
     if state.pauses:
         _check_intake(state, job, before, now_us)

@@ -17,7 +17,7 @@ from dispatcher.market.jobs.checks import check_job, checked_again, job_of_clien
 from dispatcher.market.jobs.estimates import estimate_arrival
 from dispatcher.market.jobs.lifecycle import Step, next_state, requeued
 from dispatcher.market.jobs.parameters import DAY_US
-from dispatcher.market.jobs.promises import promised_us
+from dispatcher.market.jobs.promises import promised_us, trip_of
 from dispatcher.market.jobs.readiness import pay_for_pickup_wait
 from dispatcher.market.jobs.stops import (
     FIRST,
@@ -31,7 +31,7 @@ from dispatcher.market.jobs.stops import (
     with_spec,
     with_stops,
 )
-from dispatcher.market.jobs.trips import check_price, fill_trip, served_part
+from dispatcher.market.jobs.trips import check_length, check_price, fill_trip, served_part
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.scheduling.decide import end_with_terms, is_late, late_fee
@@ -91,7 +91,7 @@ def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int,
         raise WrongState("QUOTE_EXPIRED", "this quote has expired: request a new one", quote_id=quoted.job_id)
     with checked_again(quote_id=quoted.job_id):
         check_job(state, quoted, now_us, is_quoted=True)
-        fill_trip(state, copied(quoted), max(now_us, wanted_us(quoted)))
+        check_length(state, quoted, trip_of(quoted, state.job_rules, max(now_us, wanted_us(quoted))))
     check_open_jobs(state, command.client_id, drafts)
     job = drafts.add().job_placed.job
     job.CopyFrom(quoted)

@@ -62,7 +62,7 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
         start, done = visits[number].point, Leg(0, 0)
     trip = Trip.of(visits, paced_us(legs), leaves_us if driven is None else _begun_us(state, job))
     set_legs(job, legs, -(-trip.duration_us // SECOND) - sum(leg.seconds for leg in legs))
-    _check_length(job, trip, state.job_rules.longest_trip_s)
+    check_length(state, job, trip)
 
 
 def _begun_us(state: MarketState, job: job_pb.Job) -> int:
@@ -118,9 +118,9 @@ def _rounded(leg: MeasuredLeg, number: int) -> Leg:
     return Leg(round(metres), ceil(round(seconds, 6)))
 
 
-def _check_length(job: job_pb.Job, trip: Trip, longest_s: int) -> None:
+def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
     """Raise InvalidField for a trip that is too long: for its longest service time, if driving alone is not."""
-    seconds = (trip.duration_us - trip.waits_us) // SECOND
+    seconds, longest_s = (trip.duration_us - trip.waits_us) // SECOND, state.job_rules.longest_trip_s
     if seconds <= longest_s:
         return
     limit = f"This market serves trips of at most {exact_duration_text(longest_s)} (jobs.longest_trip of its policy)"

@@ -17,6 +17,7 @@ from dispatcher.market.couriers.positions import Phones, area_cells
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.loads import part_of_courier
 from dispatcher.market.jobs.stops import FIRST, progress_of
+from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import model_mps, pace
 from dispatcher.policy.defaults import late_report_rule
 from geo.positions.presence import Sightings, without_outliers
@@ -158,10 +159,11 @@ class JobTrail:
         spent_us = self._now_us - assigned_us
         # The time since the courier's last job ended counts too, or a short job could vouch for a long one beside it.
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
-        # A slow vehicle adds time. A stated speed does not, or couriers could choose their own limit.
+        # A slow vehicle and its routes add time. A stated speed does not, or couriers could choose their own limit.
         vehicle = courier_pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
-        slower = max(pace(self._state.policy.travel, vehicle, model_mps(self._state.travel, assigned_us)) - 1, 0)
-        slower_us = round(slower * (trip_us - span(job.stop_duration)))
+        its_pace = pace(self._state.policy.travel, vehicle, model_mps(self._state.travel, assigned_us))
+        driving_us = sum(courier_legs_us(self._state, job, job.courier_id, assigned_us, its_pace))
+        slower_us = max(driving_us - (trip_us - span(job.stop_duration)), 0)
         expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us + slower_us
         ordinary_us = SLOW_FACTOR * (expected_us - (span(job.stop_duration) if is_abandoned else 0)) + SLOW_US
         if engaged_us > ordinary_us:

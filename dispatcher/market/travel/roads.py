@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shortened
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import LONGEST_US, SECOND
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.schedule import driving_us, paced_us
 from dispatcher.market.jobs.stops import FIRST, field_of, legs_of, places_of, point_of, stop_numbers, visits_of
@@ -40,18 +40,26 @@ def priced_profile(roads: Roads, spec: job_pb.JobSpec) -> Profile:
 
 
 def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile, at_us: int) -> MeasuredLeg:
-    """Return a leg at the usual speed of a profile, with the model's corrections. ``at_us``: when it begins."""
+    """Return a leg at the usual speed of a profile, with the model's corrections. ``at_us``: when it begins.
+
+    If the table has no route, the router's does not count, because no round could plan it.
+    """
     assert state.travel is not None, "a market is opened with its policy"
     roads, at_s = state.roads, at_us / SECOND
     if not roads.profiles:
         return MeasuredLeg(*state.travel.leg(*start, *end, at_s), job_pb.TRIP_SOURCE_UNSPECIFIED)
-    if (route := roads.route(RouteQuery(start, end, profile))) is not None:
+    metres, seconds = by_profile(state.travel, profile).leg(*start, *end, at_s)
+    if not isinf(metres) and (route := roads.route(RouteQuery(start, end, profile))) is not None:
         seconds = route.seconds * correction(state.travel, start, end, at_s)
         return MeasuredLeg(route.metres, seconds, job_pb.TRIP_SOURCE_ROUTER)
-    metres, seconds = by_profile(state.travel, profile).leg(*start, *end, at_s)
     has_table = roads.table is not None and uses_roads(state.travel)
     source = job_pb.TRIP_SOURCE_TABLE if has_table else job_pb.TRIP_SOURCE_STRAIGHT_LINE
     return MeasuredLeg(metres, seconds * (PROFILE_MPS.item(Profile.CAR) / PROFILE_MPS.item(profile)), source)
+
+
+def lacked_router(roads: Roads, job: job_pb.Job) -> bool:
+    """Return whether an estimate has stood in for the router in the trip of a job."""
+    return job.trip_source > job_pb.TRIP_SOURCE_ROUTER and priced_profile(roads, job.spec) in roads.router_profiles
 
 
 def routed_pickup(state: MarketState, query: RouteQuery, courier_id: str, at_us: int) -> tuple[float, float] | None:
@@ -64,9 +72,12 @@ def routed_pickup(state: MarketState, query: RouteQuery, courier_id: str, at_us:
     return metres, seconds * at_model_speed * pace_of(state, courier_id, at_us)
 
 
-def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us: int) -> list[int]:
-    """Return the driving time to each stop of a job for one courier, 0 for the first. Other jobs do not count."""
-    pace = pace_of(state, courier_id, at_us)
+def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us: int, pace: float = 0.0) -> list[int]:
+    """Return the driving time to each stop of a job for one courier, 0 for the first. Other jobs do not count.
+
+    ``pace``: replaces the courier's own.
+    """
+    pace = pace or pace_of(state, courier_id, at_us)
     if not job.trip_source or profile_of(state, courier_id) == priced_profile(state.roads, job.spec) == Profile.CAR:
         return paced_us(legs_of(job), pace)
     visits = visits_of(job, state.job_rules.usual_service_us)
@@ -95,6 +106,11 @@ def check_streets(state: MarketState, job: job_pb.Job, known: Collection[Point])
                 " (the limit is travel.street_distance_metres of the policy)"
             )
             raise InvalidField(field_of(number, "place.position"), text, "FAR_FROM_STREET")
+
+
+def lacks_route(state: MarketState, job: job_pb.Job) -> bool:
+    """Return whether the vehicle of a job's courier has no route to one of its stops."""
+    return LONGEST_US in courier_legs_us(state, job, job.courier_id, state.time_us)
 
 
 def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:

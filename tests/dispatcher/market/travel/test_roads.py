@@ -12,12 +12,15 @@ from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, coarse
 from dispatcher.market import Market, queries
+from dispatcher.market.payments.evidence import JobTrail
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, Route, RouteQuery
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-from tests.support.kit import HERE, SECRET, Bench, north, stop
+from gig.v1.job_service_pb2 import Dropoff
+from gig.v1.transparency_service_pb2 import PLAUSIBILITY_CHECK_DURATION
+from tests.support.kit import HERE, SECRET, Bench, LatLng, north, place_at, spec, stop
 from tests.support.river import EDGE_M, RiverCity
 
 CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
@@ -128,6 +131,89 @@ def test_the_router_knows_better_than_the_table_which_places_it_reaches(route: R
     with pytest.raises(InvalidField) as refused:
         city(routes={TO_THE_OTHER_BANK: route}).place(dropoff=ACROSS)
     assert (refused.value.field, refused.value.reason) == ("spec.dropoff.position", reason)
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared"])
+def test_no_job_is_offered_to_a_vehicle_without_a_route_over_its_stops(preset: str) -> None:
+    bench = city(preset, table=RiverCity(without_bridge=(Profile.BICYCLE,)))
+    bench.online("bicycle", vehicle_type=BICYCLE)
+    deliver(bench, "across", dropoff=ACROSS)
+    deliver(bench, "along", dropoff=north(0, 900))
+    bench.round()
+    assert (bench.state("across"), bench.state("along")) == ("QUEUED", "OFFERED")
+
+
+def test_a_trip_that_no_round_could_plan_is_refused_whatever_the_router_says() -> None:
+    bench = city(table=RiverCity(without_bridge=ALL), routes={TO_THE_OTHER_BANK: Route(900, 90)})
+    with pytest.raises(InvalidField, match="cannot be reached"):
+        bench.place(dropoff=ACROSS)
+
+
+@pytest.mark.parametrize("later", [Route(900, 90, end_off_m=501), Route(9e6, 9e5), Route(900, 90)])
+def test_a_quote_of_the_table_holds_when_the_router_is_back(later: Route) -> None:
+    routes: dict[RouteQuery, Route] = {}
+    bench = city(routes=routes)
+    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(dropoff=ACROSS)))
+    fare, routes[TO_THE_OTHER_BANK] = bench.job().fare.total.minor_units, later
+    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    assert (bench.state(), bench.job().fare.total.minor_units) == ("QUEUED", fare)
+
+
+def quote_dropoff(bench: Bench, place: LatLng) -> job_pb.JobChange:
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=Dropoff(place=place_at(place))))
+    return bench.job().change
+
+
+@pytest.mark.parametrize("is_up_first", [True, False])
+def test_the_price_of_a_change_holds_when_the_router_fails_or_is_back(is_up_first: bool) -> None:
+    further = north(2_000)
+    answers = {TO_THE_OTHER_BANK: Route(5_000, 900), RouteQuery(HERE, further, Profile.CAR): Route(12_000, 2_000)}
+    routes = dict(answers) if is_up_first else {}
+    bench = city(router_profiles=ALL, routes=routes)
+    bench.place(dropoff=ACROSS)
+    change = quote_dropoff(bench, further)
+    quoted = change.after.fare.total.minor_units
+    bench.market.state.roads.routes = {} if is_up_first else answers
+    bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+    assert bench.job().fare.total.minor_units == quoted
+
+
+@pytest.mark.parametrize(
+    ("moved_m", "by_bicycle_m", "is_correction"), [(30, 30, True), (30, 900, False), (400, 0, False)]
+)
+def test_a_correction_is_short_both_on_the_routes_of_its_job_and_in_a_straight_line(
+    moved_m: int, by_bicycle_m: int, is_correction: bool
+) -> None:
+    door = north(1_000, moved_m)
+    routes = {RouteQuery(ACROSS, door, one): Route(by_bicycle_m if one else 900, 60) for one in Profile}
+    bench = city(routes=routes)
+    bench.online(vehicle_type=BICYCLE)
+    deliver(bench, dropoff=ACROSS, vehicle_types=[BICYCLE])
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert quote_dropoff(bench, door).needs_answer != is_correction
+
+
+def test_no_change_sends_a_courier_where_their_vehicle_has_no_route() -> None:
+    bench = city(table=RiverCity(without_bridge=(Profile.FOOT,)))
+    bench.online(vehicle_type=FOOT)
+    deliver(bench, dropoff=north(300))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert quote_dropoff(bench, ACROSS).obstacles == ["the vehicle of your courier has no route to a new stop"]
+
+
+def test_the_time_of_a_slow_vehicle_is_not_judged_by_the_fast_road_of_cars() -> None:
+    far = north(-9_000)
+    bench = city(routes={RouteQuery(HERE, far, Profile.CAR): Route(9_000, 400)})
+    bench.online(vehicle_type=FOOT)
+    deliver(bench, dropoff=far)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    for walk_s, is_too_long in (8_000, False), (20_000, True):
+        facts = JobTrail(bench.market.state, bench.job(), bench.now + walk_s * SECOND).finding().facts
+        assert any(fact.check == PLAUSIBILITY_CHECK_DURATION for fact in facts) == is_too_long
 
 
 def test_learned_corrections_apply_on_top_of_the_table_and_the_router() -> None:
