@@ -7,7 +7,7 @@ from datetime import UTC, tzinfo
 
 import numpy as np
 
-from geo.travel.models import StraightLine, TravelTime, great_circle_m, local_hour
+from geo.travel.models import Profile, StraightLine, TravelTime, great_circle_m, local_hour
 from geo.travel.trip_times import HOURS, TripTimes
 from geo.travel.trips import DEFAULT_BOUNDS, TripBounds, TripUse, interquartile_ratio, plausible
 from geo.units import Bools, Floats, Ints
@@ -21,6 +21,7 @@ class Trips:
     """Direct trips from pickup to drop-off, in columns of length n.
 
     Positions in degrees. ``departure_s``: Unix seconds. ``zone``: the time zone of the hours of the day.
+    ``profile``: the roads that each trip took, or that all took.
     """
 
     from_lat: Floats
@@ -30,6 +31,7 @@ class Trips:
     departure_s: Floats
     duration_s: Floats
     zone: tzinfo = UTC
+    profile: Ints | int = Profile.CAR
 
     def __len__(self) -> int:
         return int(self.departure_s.size)
@@ -53,6 +55,7 @@ class Trips:
             self.departure_s[rows],
             self.duration_s[rows],
             self.zone,
+            self.profile[rows] if isinstance(self.profile, np.ndarray) else self.profile,
         )
 
 

@@ -88,7 +88,8 @@ def with_settings(
 
 def with_stored_log(*more: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Give a command the options for the settings that identify the log of a market, and for ``more``."""
-    return with_settings("database_url", "data_dir", "market", *more, texts={"market": "Id of the market."})
+    texts = {"market": "Id of the market.", "roads": "Not needed: a log can be read without its roads."}
+    return with_settings("database_url", "data_dir", "market", *more, texts=texts)
 
 
 def with_server() -> Callable[[Callable[..., None]], Callable[..., None]]:

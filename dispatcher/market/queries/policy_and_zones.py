@@ -50,8 +50,8 @@ def zones_version(market: Market) -> int:
 
 
 def used_roads(market: Market) -> bool:
-    """Return whether the log says that the market has a table of roads."""
-    return bool(market.state.roads_digest)
+    """Return whether the log says that the market has a table of roads, or has priced a recent job on roads."""
+    return bool(market.state.roads_digest) or any(job.trip_source for job in market.state.jobs.values())
 
 
 def zones_geojson(market: Market) -> str:

@@ -10,6 +10,7 @@ from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
 from dispatcher.market.reviews.plausibility import COMPLETED
+from dispatcher.market.travel.speeds import profile_of
 from dispatcher.market.travel.travel_learning import driven_trip
 from geo.travel.evaluation import Trips
 from gig.v1 import events_pb2 as events_pb
@@ -27,7 +28,8 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
             job = market.state.job(event.job_completed.job_id)
             trip = driven_trip(market.state, job, event_occurred_us(event, "job_completed"))
             if trip.taken_us > 0 and not market.state.direct[job.job_id]:
-                rows[job.job_id] = (*trip.start, *trip.end, trip.left_us, trip.taken_us)
+                profile = profile_of(market.state, job.courier_id)
+                rows[job.job_id] = (*trip.start, *trip.end, trip.left_us, trip.taken_us, profile)
         elif event.HasField("progress_flagged") and event.progress_flagged.flag.step == COMPLETED:
             # The flag follows the completion on the log.
             rows.pop(event.progress_flagged.flag.job_id, None)
@@ -36,8 +38,7 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
         except Exception as error:  # a damaged event can raise any exception
             kind = event.WhichOneof("body")
             raise DamagedLog(market.market_id, event.sequence, kind, type(error).__name__) from error
-    columns = np.array(list(rows.values()), np.float64).reshape(-1, 6).T
-    from_lat, from_lng, to_lat, to_lng, pickups_us, trips_us = columns
-    return Trips(
-        from_lat, from_lng, to_lat, to_lng, pickups_us / SECOND, trips_us / SECOND, market.state.time_zone
-    ), market
+    columns = np.array(list(rows.values()), np.float64).reshape(-1, 7).T
+    from_lat, from_lng, to_lat, to_lng, pickups_us, trips_us, profiles = columns
+    times_s, zone = (pickups_us / SECOND, trips_us / SECOND), market.state.time_zone
+    return Trips(from_lat, from_lng, to_lat, to_lng, *times_s, zone, profiles.astype(np.int64)), market

@@ -81,8 +81,11 @@ def load_tables(path: Path) -> tuple[dict[Profile, CellTable], bytes]:
 def _why_missing(path: Path, command: str) -> str:
     if any(Path(f"{path}.{ending}").exists() for ending in ("roads.npz", "osrm.mldgr")):
         return f"an earlier version prepared this road network; prepare its extract again with {command}"
-    if path.is_file() or path.suffix == ".roads":
-        return "is not the name of a road network; give the path that `gig travel roads` prints, without an ending"
+    if indexes := sorted([*path.glob(f"*.roads/{INDEX}"), *path.parent.glob(f"*.roads/{INDEX}")]):
+        near = ", ".join(str(index.parent.with_suffix("")) for index in indexes)
+        return f"no prepared road network; give a prepared one ({near}), or make one with `gig travel roads`"
+    if path.is_file():
+        return f"is a file; if it is an extract, run `gig travel roads {path}`, and give the path that this prints"
     return f"no prepared road network; make one with {command}"
 
 

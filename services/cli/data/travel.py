@@ -32,6 +32,9 @@ from geo.travel.evaluation import (
 from geo.travel.learned import LearnedTravel, fitted_hours
 from geo.travel.models import Profile, TravelTime
 from geo.travel.roads.building import Built
+from geo.travel.roads.table import RoadTable
+from geo.travel.trip_times import HOURS
+from geo.units import Floats
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail, reported
@@ -90,6 +93,7 @@ PriorTrips = Annotated[
 HeldOut = Annotated[
     float, typer.Option(min=0.05, max=0.9, help="Share of the trips to test on; they are the latest ones.")
 ]
+ROADS_HELP = {"roads": "Path of a network from `gig travel roads`, to compare the trips with."}
 PROFILES = {profile.name.lower(): profile for profile in Profile}
 # The smallest number of trips for a useful model.
 FEWEST_TRIPS = 20
@@ -98,7 +102,7 @@ USUAL_CIRCUITY = 1.3
 
 
 @travel_app.command()
-@options.with_settings("roads")
+@options.with_settings("roads", texts=ROADS_HELP)
 def fit(
     log: Log,
     settings: Settings,
@@ -116,7 +120,7 @@ def fit(
         straight = fitted_straight_line(trips, _circuity(policy))
         loaded = _networks(settings)
         rows = _evaluated(trips, policy, resolution, prior_trips, 0.25, loaded)
-        factors = {name: list(fitted_hours(network, trips).speed_factors) for name, network in loaded.items()}
+        factors = {name: list(_speed_factors(network, trips)) for name, network in loaded.items()}
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
     if as_json:
         fitted = {"circuity": straight.circuity, "speeds_mps": speeds}
@@ -133,7 +137,7 @@ def fit(
 
 
 @travel_app.command()
-@options.with_settings("roads")
+@options.with_settings("roads", texts=ROADS_HELP)
 def evaluate(
     log: Log,
     settings: Settings,
@@ -194,9 +198,21 @@ def profile_named(name: str) -> Profile:
     return PROFILES[name]
 
 
-def _networks(settings: Settings) -> dict[str, TravelTime]:
-    """Return the network that --roads names, by its name."""
+def _networks(settings: Settings) -> dict[str, RoadTable]:
+    """Return the network that --roads names, by its name. End the command if it names a router."""
+    if isinstance(settings.roads, str):
+        fail("--roads must be the path of a network from `gig travel roads` here, not a URL", USAGE)
     return {} if settings.roads_path is None else {settings.roads_path.name: open_roads(settings.roads_path)}
+
+
+def _speed_factors(network: RoadTable, trips: Trips) -> tuple[float, ...]:
+    """Fit the factors for the speeds of a network by the hour, each trip on the roads of its vehicle."""
+    return fitted_hours(network.on(trips.profile), trips).speed_factors
+
+
+def _road_s(network: RoadTable, trips: Trips) -> Floats:
+    """Return the seconds of each trip on the roads of its vehicle, shape (n,); infinite without a route."""
+    return network.on(trips.profile).legs(trips.from_lat, trips.from_lng, trips.to_lat, trips.to_lng, 0.0)[1]
 
 
 @contextmanager
@@ -237,7 +253,7 @@ def _evaluated(
     resolution: int,
     prior_trips: float,
     held_out: float,
-    roads: dict[str, TravelTime],
+    roads: dict[str, RoadTable],
 ) -> list[dict[str, Any]]:
     """Return the errors of each model on the latest trips, as rows of the table. ``held_out``: their share.
 
@@ -252,15 +268,18 @@ def _evaluated(
     models["learned"] = LearnedTravel(
         fitted, fitted_trip_times(learn, fitted, resolution), prior_trips, zone=fitted.zone
     )
+    on_roads = {}
     for name, network in roads.items():
-        test = test.select(np.isfinite(predicted_s(network, test)))
+        test = test.select(np.isfinite(_road_s(network, test)))
         if not len(test):
             fail(f"--roads: the network {name} has no route for any of the latest trips", FAILED)
-        models |= {f"roads {name}": network, f"roads {name}, fitted": fitted_hours(network, learn)}
+        seconds, factors = _road_s(network, test), np.resize(_speed_factors(network, learn), HOURS)
+        on_roads = {f"roads {name}": seconds, f"roads {name}, fitted": seconds / factors[test.hour]}
+    predicted = {name: predicted_s(model, test) for name, model in models.items()} | on_roads
     return [
         {"model": name, "learned_from": len(learn), "tested_on": len(test)}
-        | {key: round(value, 4) for key, value in asdict(errors(predicted_s(model, test), test.duration_s)).items()}
-        for name, model in models.items()
+        | {key: round(value, 4) for key, value in asdict(errors(seconds, test.duration_s)).items()}
+        for name, seconds in predicted.items()
     ]
 
 

@@ -40,7 +40,7 @@ def backup(folder: Folder, settings: Settings, as_json: options.Json = False) ->
 
     If a person was erased since then, or the rounding of old positions has changed newer events, the new file holds all
     events and replaces the earlier files. The server may be running. The backup holds the log only: keep copies of
-    keys, settings and zone files yourself.
+    keys, settings, zone files and maps yourself.
     """
     last, part, replaces = asyncio.run(_backup(folder, settings))
     if as_json:
@@ -67,7 +67,7 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
         raise BackupError(f"{folder} holds no backup" + (f" of market {market!r}" if market else ""))
     if until is not None and until > parts[-1].last:
         raise BackupError(f"--until must be at most {parts[-1].last}, the last event of the backup")
-    verifier, time, zone = asyncio.run(_restore(parts, until or parts[-1].last, settings))
+    verifier, time, zone, on_roads = asyncio.run(_restore(parts, until or parts[-1].last, settings))
     name = parts[0].market_id
     if as_json:
         restored = {"market": name, "events": verifier.events, "jobs": verifier.jobs, "time": time.ToJsonString()}
@@ -76,15 +76,17 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
         events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
         typer.echo(f"Restored market {name!r} as of {moment_text(micros(time), zone)}: {events}, {jobs}.")
         if not verifier.violation_count:
-            typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings)}")
+            if on_roads and not settings.roads_path:
+                typer.echo("The backup holds no roads. Below, replace ROADS by the path or URL that the market used.")
+            typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings, on_roads=on_roads)}")
     report_violations(verifier.first_violations, verifier.violation_count, "faults")
 
 
-def _command_to_serve(market: str, settings: Settings) -> str:
-    """Return the command that serves a restored market."""
+def _command_to_serve(market: str, settings: Settings, *, on_roads: bool) -> str:
+    """Return the command that serves a restored market. ``on_roads``: whether it has priced its jobs on roads."""
     # A URL may contain a password.
     place = ["--database-url", "URL"] if settings.database_url else ["--data-dir", str(settings.data_dir)]
-    roads = ["--roads", str(settings.roads_path or "URL")] if settings.roads else []
+    roads = ["--roads", str(settings.roads_path or "ROADS")] if settings.roads or on_roads else []
     return shlex.join(["gig", "serve", *place, "--market", market, *roads])
 
 
@@ -128,18 +130,24 @@ async def _check_history(folder: Path, part: Part, log: LogReader, length: int) 
     )
 
 
-async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[LogVerifier, Timestamp, tzinfo]:
-    """Restore the market, and return the result of checking its log, the time of the last event and the time zone."""
-    time = Timestamp()
+async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[LogVerifier, Timestamp, tzinfo, bool]:
+    """Restore the market.
+
+    Return the result of checking its log, the time of the last event, the time zone, and whether the last job was
+    priced on roads.
+    """
+    time, on_roads = Timestamp(), False
     zone: tzinfo = UTC
 
     def events() -> Iterator[events_pb.Event]:
-        nonlocal time, zone
+        nonlocal time, zone, on_roads
         for event in takewhile(lambda event: event.sequence <= until, backups.events_of(parts)):
             time, zone = event.time, time_zone_after(event, zone)
+            if event.HasField("job_placed"):
+                on_roads = bool(event.job_placed.job.trip_source)
             yield event
 
     async with database(settings.database_url, settings, size=2) as pool:
         with progress("restoring", until) as report:
             verifier = await restore_market(pool, parts[0].market_id, events(), report)
-    return verifier, time, zone
+    return verifier, time, zone, on_roads

@@ -109,11 +109,18 @@ def test_a_process_opens_a_network_once_for_all_rounds(tmp_path) -> None:
     assert np.array_equal(pickle.loads(pickled).legs(*legs(9), 0.0), view.legs(*legs(9), 0.0))
 
 
+@pytest.mark.parametrize("wrong", ["", "cty", "city.roads", "city.osm.pbf"])
+def test_the_error_for_a_wrong_path_names_the_networks_nearby(tmp_path, wrong) -> None:
+    StreetMap().grid(2).prepared(tmp_path)
+    with pytest.raises(RoadsError, match=r"give a prepared one \(.*/city\)"):
+        RoadTable(tmp_path / wrong)
+
+
 @pytest.mark.parametrize(
     ("file", "reason"),
     [
         ("other", "no prepared road network; make one with `gig travel roads"),
-        ("city", "give the path that `gig travel roads` prints"),
+        ("city", "if it is an extract, run `gig travel roads .*city`"),
         ("city.roads.npz", "an earlier version .* prepare its extract again with `gig travel roads EXTRACT --out"),
         ("city.osrm.mldgr", "an earlier version"),
     ],

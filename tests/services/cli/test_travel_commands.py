@@ -11,11 +11,14 @@ from google.protobuf import json_format
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.core import commands
 from dispatcher.log.files import read_log, write_log
 from dispatcher.market.travel.logged_trips import trips_of_log
+from geo.travel.models import Profile
+from gig.v1 import types_pb2 as types_pb
 from services.cli.main import app
-from tests.support.kit import Bench
-from tests.support.street_maps import StreetMap
+from tests.support.kit import HERE, Bench
+from tests.support.street_maps import BLOCK_M, MPS, StreetMap
 
 
 @pytest.fixture(scope="module")
@@ -80,3 +83,26 @@ def test_fit_learns_the_speed_factors_of_a_road_network(log, tmp_path) -> None:
     pasted = tomllib.loads(text[text.index("[travel.roads]") : text.rindex("]") + 1])
     assert pasted["travel"]["roads"] == found["roads"]
     assert len(found["roads"]["speed_factors"]) == 24
+
+
+@pytest.mark.parametrize("vehicles", [("BICYCLE",), ("FOOT",), ("CAR", "BICYCLE", "FOOT")])
+def test_each_trip_is_compared_with_the_roads_of_its_vehicle(tmp_path, vehicles) -> None:
+    streets = StreetMap(HERE).grid(6)
+    roads, end = streets.prepared(tmp_path, profiles=list(Profile)), streets.place(4, 4)
+    bench = Bench()
+    for number in range(24):
+        name = vehicles[number % len(vehicles)]
+        bench.online(name, vehicle_type=types_pb.VehicleType.Value(f"VEHICLE_TYPE_{name}"))
+        trip_s = 1.25 * 8 * BLOCK_M / MPS[Profile[name]]
+        bench.serve(f"j{number}", name, trip_s, dropoff=end, kind=types_pb.JOB_KIND_DELIVERY)
+        bench.do(commands.GoOffline(courier_id=name))
+    write_log(tmp_path / "log", bench.log)
+    found = json.loads(run("fit", tmp_path / "log", "--roads", roads.path, "--json").stdout)
+    assert found["roads"]["speed_factors"] == pytest.approx([1 / 1.25] * 24, rel=0.05)
+    assert found["held_out"][-1]["mape"] < 0.05
+
+
+def test_a_router_cannot_replace_the_network(log) -> None:
+    outcome = run("fit", log, "--roads", "http://localhost:5000")
+    assert outcome.exit_code == 2
+    assert "not a URL" in outcome.stderr

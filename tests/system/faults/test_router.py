@@ -30,7 +30,7 @@ from tests.support.stream import CourierClient
 from tests.support.street_maps import BLOCK_M, StreetMap
 from tests.system.in_process import serving
 from tests.system.programs.test_road_networks import NEEDS_DATA, OSM, prepare
-from tests.system.server.test_backup import done, server_on
+from tests.system.server.test_backup import done, run, server_on
 
 ROUTER, TABLE = job_pb.TRIP_SOURCE_ROUTER, job_pb.TRIP_SOURCE_TABLE
 CITY = StreetMap()
@@ -176,6 +176,8 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
         without_roads = server_on(restored / "copy")
         copy = await done("restore", str(restored / "backup"), "--data-dir", str(restored / "copy"))
         assert (copy["jobs"], copy["faults"]) == (len(placed), 0)
+        again = await run("restore", str(restored / "backup"), "--data-dir", str(restored / "second"))
+        assert "--roads ROADS" in again.stdout
         async with without_roads:
             assert (await done("log", "check", "--data-dir", str(restored / "copy")))["faults"] == 0
     finally:

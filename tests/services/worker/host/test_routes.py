@@ -149,3 +149,10 @@ async def test_a_server_without_the_roads_of_its_market_warns(pool, caplog) -> N
         async with broken_market(pool, "lost-roads", table=table):
             pass
     assert sum("used roads, but this server has none" in message for message in caplog.messages) == 1
+
+
+async def test_a_server_without_the_router_of_its_market_warns(pool, caplog) -> None:
+    async with valhalla() as (_, router), broken_market(pool, "lost-router", router=router) as market:
+        await place(market)
+    async with broken_market(pool, "lost-router"):
+        assert "used roads, but this server has none" in caplog.text
