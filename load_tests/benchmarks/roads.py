@@ -19,7 +19,7 @@ from scipy.spatial import cKDTree
 
 from geo.travel.models import PROFILE_MPS, Profile
 from geo.travel.roads.files import RoadsError, folder_of, load_tables
-from geo.travel.roads.model import Roads, SimulatedRoads
+from geo.travel.roads.model import OnRoads, Roads
 from geo.travel.roads.table import RoadTable, on_sphere
 from geo.units import Floats
 from load_tests.benchmarks.generated_rounds import CENTRE, TRAVEL, Points, deliveries, rides
@@ -85,7 +85,7 @@ class City:
 
     def on_roads(self, problem: Problem) -> Problem:
         """Return a round that uses the table."""
-        return replace(problem, travel=SimulatedRoads(TRAVEL, Roads(self.table)))
+        return replace(problem, travel=OnRoads(TRAVEL, Roads(self.table)))
 
     def _moved(self, latitude: Floats, longitude: Floats) -> Points:
         """Move points to the middle of the map. Those that lie far from its streets move into the nearest cell."""
