@@ -23,7 +23,7 @@ def busy() -> Bench:
 
 
 async def moment(postgres, market_id: str, time_us: int) -> dict[str, Any]:
-    found = await asyncio.to_thread(past.past_picture, postgres.dsn, market_id, time_us / 1e6, {})
+    found = await asyncio.to_thread(past.past_picture, postgres.dsn, market_id, time_us / 1e6)
     assert found is not None
     return found
 
