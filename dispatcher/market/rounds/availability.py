@@ -6,7 +6,7 @@ The estimate uses only counts per area, so it cannot reveal where a single couri
 from __future__ import annotations
 
 from dataclasses import dataclass
-from math import copysign, degrees, exp, lgamma
+from math import degrees, exp, lgamma
 
 import numpy as np
 
@@ -85,7 +85,7 @@ def availability_at(
 
 
 class _Area:
-    """The cell of a place. ``reach_s``: seconds from its centre to the edge of a disc of the same size."""
+    """The cell of a place. ``reach_s``: the median seconds from its centre to the edge of a disc of the same size."""
 
     def __init__(self, state: MarketState, at: types_pb.Position, now_us: int) -> None:
         assert state.travel is not None, "a market is opened with its policy"
@@ -93,8 +93,11 @@ class _Area:
         self._cell = cell_at(at.latitude, at.longitude, RESOLUTION)
         self._centre = centre_of(self._cell)
         latitude, longitude = self._centre
-        edge = latitude - copysign(degrees(radius_m(self._cell) / EARTH_RADIUS_M), latitude)
-        self.reach_s = state.travel.leg(latitude, longitude, edge, longitude, now_us / SECOND)[1]
+        # On roads, a single direction may lead over a mountain.
+        radius, bearing = degrees(radius_m(self._cell) / EARTH_RADIUS_M), np.arange(8) * np.pi / 4
+        edge = latitude + radius * np.cos(bearing), longitude + radius * np.sin(bearing) / np.cos(np.radians(latitude))
+        _, seconds = state.travel.legs(np.full(8, latitude), np.full(8, longitude), *edge, now_us / SECOND)
+        self.reach_s = float(np.median(seconds))
 
     def contains(self, latitude_e7: Ints, longitude_e7: Ints) -> Bools:
         """Return which positions are in the area, shape (n,)."""

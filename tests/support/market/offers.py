@@ -8,6 +8,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.market import Market, queries
+from geo.travel.roads.model import Roads
 from gig.v1 import policy_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -73,10 +74,10 @@ class Airport(Bench):
         return list(queries.zone_queue(self.market, "airport"))
 
 
-def why(bench: Bench, courier_id: str, job_id: str = "job") -> pb.ExplainNoOfferResponse:
-    """Return the explanation, computed from the log alone."""
+def why(bench: Bench, courier_id: str, job_id: str = "job", roads: Roads | None = None) -> pb.ExplainNoOfferResponse:
+    """Return the explanation, computed from the log and the table of the roads."""
     rounds = {event.round_settled.state_sequence: event for event in bench.log if event.HasField("round_settled")}
-    reruns, market = Reruns(job_id, courier_id), Market.new()
+    reruns, market = Reruns(job_id, courier_id), Market.new(roads)
     for event in bench.log:
         market.apply([event])
         reruns.after_event(market, event, rounds.get(event.sequence))

@@ -21,6 +21,7 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import Dropoff
 from gig.v1.transparency_service_pb2 import PLAUSIBILITY_CHECK_DURATION
 from tests.support.kit import HERE, SECRET, Bench, LatLng, north, place_at, spec, stop
+from tests.support.market.offers import why
 from tests.support.river import EDGE_M, RiverCity
 
 CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
@@ -74,6 +75,7 @@ def test_a_bicycle_at_the_footbridge_wins_against_a_nearer_car(preset: str) -> N
     deliver(bench, dropoff=north(-800))
     bench.round()
     assert [offer.courier_id for offer in queries.offers(bench.market).values()] == ["bicycle"]
+    assert [one.verified for one in why(bench, "car", roads=Roads(RiverCity())).rounds] == [True]
 
 
 @pytest.mark.parametrize(
