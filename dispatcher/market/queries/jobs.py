@@ -74,9 +74,13 @@ def due_us(market: Market, job: job_pb.Job) -> int:
 def longest_waits(market: Market, count: int, before_us: int) -> list[tuple[int, str]]:
     """Return the jobs that have waited longest for a courier: since when (market time, microseconds), and the id.
 
-    ``before_us``: include only jobs that began to wait before this time.
+    ``before_us``: include only jobs that began to wait before this time. A planned job waits only once it is ready.
     """
-    waits = ((job.waiting_since_us, job_id) for job_id, job in market.state.queue.items())
+    planned = market.state.planned
+    waits = (
+        (max(job.waiting_since_us, job.ready_us) if job_id in planned else job.waiting_since_us, job_id)
+        for job_id, job in market.state.queue.items()
+    )
     return heapq.nsmallest(count, (wait for wait in waits if wait[0] < before_us))
 
 

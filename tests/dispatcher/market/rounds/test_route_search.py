@@ -154,3 +154,11 @@ def test_driving_to_a_pickup_costs_more_unless_a_floor_pays_for_the_time() -> No
         return next(term.cost for term in offer.reason.terms if term.name == "deadhead")
 
     assert deadhead(0) == pytest.approx(3 * deadhead(1500), rel=0.01)
+
+
+def test_a_planned_job_does_not_wait_long_before_it_is_ready() -> None:
+    bench = with_orders(1_200)
+    assert len(queries.longest_waits(bench.market, 9, bench.now + 1)) == 2
+    bench.round()
+    assert not queries.longest_waits(bench.market, 9, bench.now + 1_200 * SECOND)
+    assert len(queries.longest_waits(bench.market, 9, bench.now + 1_201 * SECOND)) == 2
