@@ -42,8 +42,10 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         if matching.promise.keep and (matching.sharing.under_way or matching.sharing.jobs_per_offer > 1):
             promise_us = max(promise_us, promised_us(job, state.job_rules, order.ready_us) or 0)
     job.arrival.probability = probability
+    # No courier gets a job that would arrive after its hard window.
+    first_us, last_us = trip.visits[LAST].after_us, max(trip.visits[LAST].closes_us, order.direct_us)
     for field, at_us in zip(_times(job), (early_us, median_us, late_us, promise_us), strict=True):
-        set_time(field, -(-max(at_us, trip.visits[LAST].after_us) // SECOND) * SECOND)
+        set_time(field, -(-min(max(at_us, first_us), last_us) // SECOND) * SECOND)
 
 
 def _times(job: job_pb.Job) -> tuple[Timestamp, ...]:

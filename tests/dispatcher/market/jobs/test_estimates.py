@@ -63,6 +63,13 @@ def test_a_job_gets_the_promise_of_its_quote() -> None:
     assert (bench.job().arrival, bench.job().promise_time) == (quoted, quoted.promise_time)
 
 
+def test_no_estimate_is_later_than_a_hard_window() -> None:
+    bench = rides()
+    usual = bench.place("usual").arrival
+    job = bench.place(dropoff_before=usual.median_time, hard_dropoff_window=True)
+    assert job.arrival.late_time == job.arrival.promise_time == usual.median_time != usual.promise_time
+
+
 def test_the_hit_rate_counts_the_promise_of_the_market_and_not_the_deadline_of_the_client() -> None:
     bench = rides()
     deadline = timestamp(bench.now + 5 * HOUR_US)
