@@ -7,7 +7,7 @@ from typing import NamedTuple
 from dispatcher.core.complete import complete
 from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import has_ordered_time, places_of, point_of, progress_of
+from dispatcher.market.jobs.stops import has_ordered_time, is_estimated, places_of, point_of, progress_of, ready_us
 from dispatcher.market.travel.speeds import pace_of, profile_of
 from geo.travel.learned import LearnedTravel
 from geo.travel.models import local_hour, one_great_circle_m
@@ -46,7 +46,9 @@ class DrivenTrip(NamedTuple):
 def is_direct(state: MarketState, job: job_pb.Job, picked_up_us: int) -> bool:
     """Return whether the courier only drives from this pickup to the drop-off: no other stop, service or window."""
     has_other_stops = len(state.couriers[job.courier_id].plan) > 1
-    return not (has_other_stops or has_ordered_time(state.visits(job.job_id), picked_up_us))
+    # Goods that are ready before the market's estimate let nobody wait.
+    since_us = max(picked_up_us, ready_us(job)) if is_estimated(job) else picked_up_us
+    return not (has_other_stops or has_ordered_time(state.visits(job.job_id), since_us))
 
 
 def driven_trip(state: MarketState, job: job_pb.Job, end_us: int) -> DrivenTrip:

@@ -10,6 +10,7 @@ from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
+from dispatcher.market.travel.logged_trips import trips_of_log
 from dispatcher.measures.report import reading_of
 from gig.v1 import job_pb2, job_service_pb2, types_pb2
 from tests.support.kit import HERE, START, Bench, LatLng, north
@@ -250,3 +251,10 @@ def test_a_scheduled_delivery_that_is_ready_early_is_not_also_offered_for_reserv
     bench.place(kind=DELIVERY, pickup_after=timestamp(START + 3590 * SECOND))
     report(bench)
     assert [event.WhichOneof("body") for event in bench.wait(0)] == ["job_queued"]
+
+
+def test_a_trip_that_begins_before_the_estimated_ready_time_counts_for_travel_times() -> None:
+    bench = market()
+    bench.serve(kind=DELIVERY)
+    trips, _ = trips_of_log(bench.log)
+    assert trips.duration_s.tolist() == [600]
