@@ -103,7 +103,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
 async def test_a_quote_equals_the_route_of_the_operators_own_osrm(postgres, tmp_path) -> None:
     programs, (start, end) = osrm.install_osrm(), ((42.5063, 1.5218), (42.5360, 1.5830))
     osrm.prepare_graph(programs, OSM / "andorra.osm.pbf", tmp_path, Profile.CAR, ways=10_000)
-    with osrm.running_routed(programs, osrm.graph_of(tmp_path, Profile.CAR)) as (url, _):
+    with osrm.running_routed(programs, osrm.graph_of(tmp_path, Profile.CAR)) as url:
         async with aiohttp.request("GET", f"{url}/route/v1/car/{start[1]},{start[0]};{end[1]},{end[0]}") as response:
             (route,) = (await response.json())["routes"]
         async with serving(postgres, roads=url) as server, rider(server) as ann:
