@@ -9,19 +9,20 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, PolicyError
+from dispatcher.core.messages import contained_at
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, coarse
 from dispatcher.market import Market, queries
-from dispatcher.market.payments.evidence import JobTrail
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, Route, RouteQuery
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import Dropoff
-from gig.v1.transparency_service_pb2 import PLAUSIBILITY_CHECK_DURATION
+from gig.v1.transparency_service_pb2 import PLAUSIBILITY_CHECK_DURATION, ImplausibleFact
 from tests.support.kit import HERE, SECRET, Bench, LatLng, north, place_at, spec, stop
 from tests.support.market.offers import why
+from tests.support.phones import PhoneBench
 from tests.support.river import EDGE_M, RiverCity
 
 CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
@@ -175,7 +176,8 @@ def test_the_price_of_a_change_holds_when_the_router_fails_or_is_back(is_up_firs
     bench.place(dropoff=ACROSS)
     change = quote_dropoff(bench, further)
     quoted = change.after.fare.total.minor_units
-    bench.market.state.roads.routes = {} if is_up_first else answers
+    routes.clear()
+    routes.update({} if is_up_first else answers)
     bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
     assert bench.job().fare.total.minor_units == quoted
 
@@ -205,17 +207,19 @@ def test_no_change_sends_a_courier_where_their_vehicle_has_no_route() -> None:
     assert quote_dropoff(bench, ACROSS).obstacles == ["the vehicle of your courier has no route to a new stop"]
 
 
-def test_the_time_of_a_slow_vehicle_is_not_judged_by_the_fast_road_of_cars() -> None:
-    far = north(-9_000)
-    bench = city(routes={RouteQuery(HERE, far, Profile.CAR): Route(9_000, 400)})
+@pytest.mark.parametrize(("walk_s", "is_too_long"), [(8_000, False), (20_000, True)])
+def test_the_time_of_a_slow_vehicle_is_not_judged_by_the_fast_road_of_cars(walk_s: int, is_too_long: bool) -> None:
+    chosen = policy.load("plain")
+    chosen.pays[1].base += 10_000  # only pay beyond the fare is held
+    far, bench = north(-9_000), PhoneBench(chosen)
+    bench.market.use_roads(Roads(RiverCity(), routes={RouteQuery(HERE, far, Profile.CAR): Route(9_000, 400)}))
+    bench.take(bench.market.resuming(bench.now, secret=SECRET))
     bench.online(vehicle_type=FOOT)
-    deliver(bench, dropoff=far)
-    bench.round()
-    bench.answer(bench.job().offer_id)
+    bench.accept(kind=types_pb.JOB_KIND_DELIVERY, dropoff=far)
     bench.progress("PICKED_UP")
-    for walk_s, is_too_long in (8_000, False), (20_000, True):
-        facts = JobTrail(bench.market.state, bench.job(), bench.now + walk_s * SECOND).finding().facts
-        assert any(fact.check == PLAUSIBILITY_CHECK_DURATION for fact in facts) == is_too_long
+    bench.drive(far, walk_s)
+    facts = [fact for event in bench.progress("COMPLETED") for _, fact in contained_at(event, ImplausibleFact)]
+    assert any(fact.check == PLAUSIBILITY_CHECK_DURATION for fact in facts) == is_too_long
 
 
 def test_learned_corrections_apply_on_top_of_the_table_and_the_router() -> None:
