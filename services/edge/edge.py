@@ -141,6 +141,7 @@ class Edge:
             web_origins=settings.web_origins,
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,
+            public_url=settings.public_url,
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
         self.ports: dict[str, int] = {}

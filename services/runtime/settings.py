@@ -176,6 +176,18 @@ def _check_origin(origin: str) -> str:
     return origin
 
 
+def _check_public_url(url: str) -> str:
+    """Return the origin of a URL without a path, as browsers write it, or an empty string."""
+    try:
+        parts = URL(url)
+        is_valid = parts.scheme in DEFAULT_PORTS and parts.host and parts.path_qs == "/" and parts.user is None
+    except ValueError:
+        is_valid = False
+    if url and not is_valid:
+        raise PydanticCustomError("public_url", "must be a URL without a path, such as https://gig.example.com")
+    return url and str(parts.origin())
+
+
 def _split_markets(value: Any) -> Any:
     """Split strings of market ids that are separated by commas."""
     texts = _texts(value)
@@ -213,6 +225,11 @@ class Settings(BaseSettings):
     )
     http_address: Address = Field(
         "127.0.0.1:9464", description="Address for web pages, metrics and health checks, host:port."
+    )
+    public_url: Annotated[str, AfterValidator(_check_public_url)] = Field(
+        "",
+        description="URL at which people open the web pages, such as https://gig.example.com. Set it behind a proxy. "
+        "Without it, the server uses the address that each request names.",
     )
     database_url: Annotated[str, AfterValidator(_check_database_url)] = Field(
         "",

@@ -99,6 +99,17 @@ def _too_large(largest: int) -> HttpRefusal:
     return HttpRefusal(413, grpc.StatusCode.RESOURCE_EXHAUSTED, "BODY_TOO_LARGE", text)
 
 
+# --- The server's own address
+
+# The setting public_url. It may be empty.
+PUBLIC_URL = web.AppKey("public_url", str)
+
+
+def own_origin(request: web.Request) -> str:
+    """Return the scheme, host and port at which browsers reach this server, such as https://gig.example.com."""
+    return request.app[PUBLIC_URL] or f"{request.scheme}://{request.host}"
+
+
 # --- The market of a page
 
 # The parameter of a page's address that names the market.

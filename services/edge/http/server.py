@@ -88,7 +88,7 @@ class HttpOptions:
     """``token_required``: names of pages that require a token, although a setting could open them to everybody.
 
     ``web_origins``: the sites whose browser apps may call the methods. ``certificate_required``: whether apps need a
-    client certificate to call methods. The pages never need one.
+    client certificate to call methods. The pages never need one. ``public_url``: the setting of this name.
     """
 
     token_required: frozenset[str]
@@ -97,6 +97,7 @@ class HttpOptions:
     web_origins: tuple[str, ...]
     certificate_required: bool
     base_maps: BaseMaps
+    public_url: str = ""
 
 
 class HttpServer:
@@ -127,6 +128,7 @@ class HttpServer:
         app[sign_in.ADMISSION] = admission
         app[sign_in.LOGIN_CODES] = LoginCodes()
         app[requests.LIMIT_S] = limits.body_s
+        app[requests.PUBLIC_URL] = options.public_url
         app.add_routes(
             [
                 web.get("/metrics", self._metrics_page),

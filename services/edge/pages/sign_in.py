@@ -13,7 +13,7 @@ from dispatcher.core.errors import DispatchError, NoCaller, NotAllowed
 from services.calls.caller import AUTHORIZATION, Caller
 from services.edge.admit import TOKEN_HINT, AdmissionControl
 from services.edge.auth.tokens import LONGEST_TOKEN
-from services.edge.http.requests import body_of
+from services.edge.http.requests import body_of, own_origin
 
 # --- One-time codes
 
@@ -134,7 +134,7 @@ async def sign_in(request: web.Request) -> web.Response:
         max_age=max(int(viewer.seconds_left()), 0),
         httponly=True,
         samesite="Strict",
-        secure=request.secure,
+        secure=own_origin(request).startswith("https:"),
         path="/",
     )
     return response
