@@ -1,21 +1,28 @@
-"""The caller of a method: a role and an id, which a bearer token proves."""
+"""The caller of a method: a person with roles and markets, whom a bearer token proves."""
 
 from __future__ import annotations
 
 import re
 import time
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from dispatcher.core.ids import pack
 
 ROLES = ("client", "courier", "vendor", "reviewer", "operator", "researcher")
 CLIENT, COURIER, VENDOR, REVIEWER, OPERATOR, RESEARCHER = ROLES
+# A person with several roles makes a call in the first of these that may make it.
+PRECEDENCE = (OPERATOR, REVIEWER, RESEARCHER, VENDOR, COURIER, CLIENT)
 # The pattern of ids of people in the contract. Always use it with fullmatch: `$` would accept a trailing newline.
 PERSON_ID = re.compile(r"[A-Za-z0-9._:@-]{1,128}")
 # The header or metadata that holds the token (RFC 6750).
 AUTHORIZATION = "authorization"
 # The header or metadata that names the market of a call.
 MARKET = "gig-market"
+# The header or metadata by which a person with several roles chooses the role of a call.
+ROLE = "gig-role"
+# Stands for all markets in the claim `markets`.
+ALL_MARKETS = "*"
 
 
 def bearer(token: str, market: str = "") -> tuple[tuple[str, str], ...]:
@@ -23,14 +30,34 @@ def bearer(token: str, market: str = "") -> tuple[tuple[str, str], ...]:
     return ((AUTHORIZATION, f"Bearer {token}"), *(((MARKET, market),) if market else ()))
 
 
+def by_precedence(roles: Collection[str]) -> tuple[str, ...]:
+    """Return the known roles among these, in the order of PRECEDENCE."""
+    return tuple(role for role in PRECEDENCE if role in roles)
+
+
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """``expires_s``: the time when the token expires, in seconds since the Unix epoch."""
+    """What a token proves. Times are seconds since the Unix epoch.
+
+    ``role``: the role of this call; before the edge has chosen it, the first of ``roles``.
+    ``expires_s``: when the token expires.
+    ``roles``: all roles of the person, by precedence; by default only ``role``.
+    ``markets``: the markets that the token names, or ALL_MARKETS. Only the edge knows them.
+    ``device_id``: the device that holds the token. ``signed_in_s``: when the person signed in there; 0 if unknown.
+    """
 
     role: str
     person_id: str
     expires_s: float = float("inf")
+    roles: tuple[str, ...] = ()
+    markets: frozenset[str] = frozenset()
+    device_id: str = ""
+    signed_in_s: float = 0.0
     _principal: str = field(default="", init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        if not self.roles:
+            object.__setattr__(self, "roles", (self.role,))
 
     @property
     def principal(self) -> str:

@@ -7,7 +7,7 @@ refusal takes a tenth of a millisecond and no memory. ``admit`` does the rest.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -21,7 +21,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.types_pb2 import Place
 from services.calls import errors
 from services.calls.call import Call
-from services.calls.caller import AUTHORIZATION, MARKET, ROLES, Caller
+from services.calls.caller import AUTHORIZATION, MARKET, ROLE, ROLES, Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.methods import SEARCH_COST, Method
 from services.edge.auth.tokens import Tokens
@@ -39,6 +39,7 @@ TRACEPARENT = "traceparent"
 LONGEST_TRACEPARENT = 55
 # The header or metadata that names the languages that the caller prefers.
 ACCEPT_LANGUAGE = "accept-language"
+ORIGIN_KEYS = (MARKET, TRACEPARENT, ACCEPT_LANGUAGE, ROLE)
 # A page of a list costs one call, and one more for each full block of this many items.
 ITEMS_PER_CALL = 100
 NOT_A_REQUEST = errors.invalid([], "the request is not a message of this method's type")
@@ -50,20 +51,22 @@ class InvalidRequest(errors.FailedCall):
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """What the metadata of a call says: the market that it names, its trace (W3C Trace Context), and its language."""
+    """What the metadata of a call says: its market, its trace (W3C Trace Context), its language and its role."""
 
     market: str = ""
     traceparent: str = ""
     language: str = ENGLISH.code
+    role: str = ""
 
     @classmethod
     def of(cls, metadata: Iterable[tuple[str, Any]] | None) -> Origin:
-        found = {key: value for key, value in metadata or () if key in (MARKET, TRACEPARENT, ACCEPT_LANGUAGE)}
+        found = {key: value for key, value in metadata or () if key in ORIGIN_KEYS}
         if not found:
             return NO_ORIGIN
         traceparent = found.get(TRACEPARENT, "")
         language = preferred_code(found[ACCEPT_LANGUAGE]) if found.get(ACCEPT_LANGUAGE) else ENGLISH.code
-        return cls(found.get(MARKET, ""), traceparent if len(traceparent) <= LONGEST_TRACEPARENT else "", language)
+        traceparent = traceparent if len(traceparent) <= LONGEST_TRACEPARENT else ""
+        return cls(found.get(MARKET, ""), traceparent, language, found.get(ROLE, ""))
 
 
 NO_ORIGIN = Origin()
@@ -75,14 +78,18 @@ class AdmissionControl:
     def __init__(self, tokens: Tokens, limits: Limits) -> None:
         self.tokens, self.limits = tokens, limits
 
-    def authenticate(self, metadata: Iterable[tuple[str, Any]] | None) -> Caller:
+    async def authenticate(self, metadata: Iterable[tuple[str, Any]] | None) -> Caller:
         """Return the caller of a call with this metadata. Raises NoCaller."""
         values = [value for key, value in metadata or () if key == AUTHORIZATION]
         if not values:
             raise NoCaller("NO_TOKEN", f"Missing token: {TOKEN_HINT}")
         if len(values) > 1 or not isinstance(values[0], str) or values[0][: len(SCHEME)].lower() != SCHEME:
             raise NoCaller("TOKEN_INVALID", f"Not a bearer token: {TOKEN_HINT}")
-        return self.tokens.caller(values[0][len(SCHEME) :].strip())
+        return await self.caller(values[0][len(SCHEME) :].strip())
+
+    async def caller(self, token: str) -> Caller:
+        """Return the caller whom a token proves. Raises NoCaller."""
+        return self.tokens.caller(token)
 
     def overloaded(self, method: Method, caller: Caller) -> bool:
         """Charge a call to the capacity of the server; return whether the capacity is used up.
@@ -108,7 +115,7 @@ class AdmissionControl:
         request: Any
         request, body = read(method.request_class, data)
         _check_valid(request)
-        _check_subject(method, caller, request)
+        acting = in_role_for(method, caller, origin.role, request)
         searches = _count_addresses(request)
         pages = getattr(request, "page_size", 0) // ITEMS_PER_CALL
         limits.charge_calls(caller, method.extra_cost + pages + searches * SEARCH_COST)
@@ -116,7 +123,7 @@ class AdmissionControl:
             limits.charge_positions(caller.person_id, position_count(request.locations))
         return Call(
             method.path,
-            caller,
+            acting,
             request,
             body,
             seconds_left,
@@ -138,24 +145,38 @@ class AdmissionControl:
         if message is None or not message.HasField("hello"):
             raise InvalidField("hello", "must be the first message")
         _check_valid(message)
-        _check_subject(method, caller, message.hello)
-        return Call(method.path, caller, message.hello, data, market=origin.market, traceparent=origin.traceparent)
+        acting = in_role_for(method, caller, origin.role, message.hello)
+        return Call(method.path, acting, message.hello, data, market=origin.market, traceparent=origin.traceparent)
 
 
 def check_role(method: Method, caller: Caller) -> None:
-    """Raise NotAllowed if no caller of this role may call the method."""
-    allowed = method.access.roles
-    if caller.role not in allowed:
-        roles = ", ".join(role for role in ROLES if role in allowed)
-        raise NotAllowed("NOT_YOUR_ROLE", f"{method.path} requires one of these roles: {roles}", method=method.path)
+    """Raise NotAllowed if none of the caller's roles may call the method."""
+    if method.access.roles.isdisjoint(caller.roles):
+        raise _not_your_role(method)
 
 
-def _check_subject(method: Method, caller: Caller, request: Message) -> None:
-    """Raise NotAllowed if the request is about another person, but the role only allows calls about oneself."""
-    rule = method.access
-    field_name = None if caller.role in rule.all else rule.own.get(caller.role)
-    if field_name is not None and getattr(request, field_name) != caller.person_id:
-        raise NotAllowed("NOT_YOURS", f"{field_name} must be your own id", method=method.path)
+def in_role_for(method: Method, caller: Caller, chosen: str, request: Message) -> Caller:
+    """Return the caller in the first of their roles that may make this request. Raises NotAllowed.
+
+    ``chosen``: the only role to consider, or empty for all.
+    """
+    if chosen and chosen not in caller.roles:
+        raise NotAllowed("NOT_YOUR_ROLE", f"{ROLE} must be one of your roles: {', '.join(caller.roles)}")
+    rule, foreign_field = method.access, ""
+    for role in (chosen,) if chosen else caller.roles:
+        if role in rule.roles:
+            field_name = None if role in rule.all else rule.own.get(role)
+            if field_name is None or getattr(request, field_name) == caller.person_id:
+                return caller if role == caller.role else replace(caller, role=role)
+            foreign_field = field_name
+    if foreign_field:
+        raise NotAllowed("NOT_YOURS", f"{foreign_field} must be your own id", method=method.path)
+    raise _not_your_role(method)
+
+
+def _not_your_role(method: Method) -> NotAllowed:
+    roles = ", ".join(role for role in ROLES if role in method.access.roles)
+    return NotAllowed("NOT_YOUR_ROLE", f"{method.path} requires one of these roles: {roles}", method=method.path)
 
 
 def _count_addresses(request: Message) -> int:

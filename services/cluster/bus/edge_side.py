@@ -44,6 +44,8 @@ def _first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.Edg
         method=call.method,
         role=call.caller.role,
         person_id=call.caller.person_id,
+        device_id=call.caller.device_id,
+        signed_in_s=call.caller.signed_in_s,
         seconds_left=call.seconds_left,
         traceparent=call.traceparent,
         language=call.language,

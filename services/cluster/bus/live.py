@@ -70,6 +70,11 @@ class RemoteLiveMarket:
         return await self._bus.request(self._market_id, Call(method, caller, request, request.SerializeToString()))
 
 
+def caller_of(frame: pb.EdgeFrame) -> Caller:
+    """Return the caller of a frame that begins a call."""
+    return Caller(frame.role, frame.person_id, device_id=frame.device_id, signed_in_s=frame.signed_in_s)
+
+
 async def respond(market: LiveMarket, frame: pb.EdgeFrame) -> bytes:
     """Respond to a request of RemoteLiveMarket."""
     text = StringValue.FromString(frame.body).value
@@ -84,5 +89,5 @@ async def respond(market: LiveMarket, frame: pb.EdgeFrame) -> bytes:
         return (await market.zones()).encode()
     if frame.method == OFFER:
         return to_json(await market.offer(text))
-    await market.record_access(text, Caller(frame.role, frame.person_id))
+    await market.record_access(text, caller_of(frame))
     return b""

@@ -23,7 +23,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls import errors
 from services.calls.bus import MarketEntry, MarketService
 from services.calls.call import Call
-from services.calls.caller import Caller
 from services.calls.contract import METHODS
 from services.calls.worker import CourierConnection
 from services.cluster.bus import live, subjects
@@ -56,7 +55,7 @@ def request_class(method: str) -> type[Message]:
 def _call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
     """Return the call that a frame begins. The caller is trusted, because only edges may send frames."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
-    caller = Caller(frame.role, frame.person_id)
+    caller = live.caller_of(frame)
     language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
     return Call(
         frame.method, caller, request, frame.body, seconds_left, traceparent=frame.traceparent, language=language

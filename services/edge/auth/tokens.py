@@ -114,7 +114,18 @@ def _caller(claims: dict[str, Any], now_s: float) -> Caller:
         raise _invalid("it lacks the claim 'sub'")
     if not isinstance(person_id, str) or not PERSON_ID.fullmatch(person_id):
         raise _invalid("its subject (sub) must be 1 to 128 letters, digits or ._:@-")
-    return Caller(role, person_id, expires_s + LEEWAY_S)
+    return Caller(role, person_id, expires_s + LEEWAY_S, markets=_markets(claims))
+
+
+def _markets(claims: dict[str, Any]) -> frozenset[str]:
+    """Return the markets that a token names, in a list or separated by spaces or commas. Raises NoCaller."""
+    value = claims.get("markets")
+    if value is None:
+        return frozenset()
+    names = value.replace(",", " ").split() if isinstance(value, str) else value
+    if not isinstance(names, list) or not names or not all(isinstance(name, str) for name in names):
+        raise _invalid("its claim 'markets' must list at least one market")
+    return frozenset(names)
 
 
 def _time(claims: dict[str, Any], name: str) -> float | None:

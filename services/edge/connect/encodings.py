@@ -18,7 +18,7 @@ from dispatcher.core.validation import Violation
 from dispatcher.core.validation.json_values import json_violations, known_fields
 from gig.v1.policy_pb2 import Policy
 from services.calls import errors
-from services.calls.caller import MARKET
+from services.calls.caller import MARKET, ROLE
 from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin, Reader, read_binary
 from services.edge.http.requests import HttpRefusal, market_named
 
@@ -155,6 +155,6 @@ def seconds_left_of(request: web.Request) -> float | None:
 
 
 def origin_of(request: web.Request) -> Origin:
-    """Return the market, the trace and the language that a request names."""
-    named = [(name, request.headers.get(name, "")) for name in (TRACEPARENT, ACCEPT_LANGUAGE)]
+    """Return the market, the trace, the language and the role that a request names."""
+    named = [(name, request.headers.get(name, "")) for name in (TRACEPARENT, ACCEPT_LANGUAGE, ROLE)]
     return Origin.of([(MARKET, market_named(request)), *named])

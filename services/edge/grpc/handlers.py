@@ -13,13 +13,11 @@ from types import TracebackType
 from typing import Any
 
 import grpc
-from google.protobuf.descriptor import ServiceDescriptor
 from google.rpc import status_pb2
 
-from dispatcher.core.errors import NoCaller
+from dispatcher.core.errors import DispatchError
 from services.calls import errors
 from services.calls.caller import Caller
-from services.calls.contract import path_of
 from services.calls.methods import METHOD_TABLE, Method
 from services.calls.worker import MarketCalls
 from services.edge.admit import AdmissionControl, Origin
@@ -65,7 +63,7 @@ class _UnreadRefusals:
         self._overloaded = itertools.cycle([self._refusing(status) for status in OVERLOADED])
         self._unauthenticated: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
 
-    def unauthenticated(self, error: NoCaller) -> grpc.RpcMethodHandler[Any, Any]:
+    def unauthenticated(self, error: DispatchError) -> grpc.RpcMethodHandler[Any, Any]:
         """Return the handler for a call without a valid token. Handlers are reused for equal messages."""
         handler = self._unauthenticated.get(error.message)
         if handler is None:
@@ -95,29 +93,33 @@ class _UnreadRefusals:
         return grpc.stream_stream_rpc_method_handler(refuse)
 
 
-class ServiceHandler(grpc.GenericRpcHandler):
-    """All methods of a service.
+class ServiceHandler(grpc.aio.ServerInterceptor):
+    """All methods of the contract. It is an interceptor, because a handler cannot wait while a token is checked.
 
     Calls without a valid token, and calls beyond the server's capacity, are refused before their request is read.
     """
 
-    def __init__(
-        self, service: ServiceDescriptor, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics
-    ) -> None:
+    def __init__(self, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics) -> None:
         self._admission = admission
         self._methods = {
-            f"/{service.full_name}/{method.name}": _Method(METHOD_TABLE[path_of(method)], worker, admission, metrics)
-            for method in service.methods
+            f"/{row.descriptor.containing_service.full_name}/{row.descriptor.name}": _Method(
+                row, worker, admission, metrics
+            )
+            for row in METHOD_TABLE.values()
         }
 
-    def service(self, handler_call_details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler[Any, Any] | None:
+    async def intercept_service(
+        self,
+        continuation: Callable[[grpc.HandlerCallDetails], Awaitable[grpc.RpcMethodHandler[Any, Any] | None]],
+        handler_call_details: grpc.HandlerCallDetails,
+    ) -> grpc.RpcMethodHandler[Any, Any] | None:
         method = self._methods.get(handler_call_details.method)
         if method is None:
-            return None
+            return await continuation(handler_call_details)
         try:
             metadata = handler_call_details.invocation_metadata
-            caller = self._admission.authenticate(metadata)
-        except NoCaller as error:
+            caller = await self._admission.authenticate(metadata)
+        except DispatchError as error:
             return method.refusals.unauthenticated(error)
         if self._admission.overloaded(method.row, caller):
             return method.refusals.overloaded()

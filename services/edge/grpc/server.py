@@ -81,11 +81,8 @@ class RpcServer:
             ("grpc.max_concurrent_streams", admission.limits.quotas.streams + CALLS_PER_CONNECTION),
         )
         prefixes = tuple(path for name, paths in PATHS.items() if name in options.token_required for path in paths)
-        interceptors = [TokenRequired(admission, prefixes)] if prefixes else []
+        interceptors = [ServiceHandler(worker, admission, metrics), TokenRequired(admission, prefixes)]
         self._server = grpc.aio.server(options=grpc_options, interceptors=interceptors)
-        self._server.add_generic_rpc_handlers(
-            tuple(ServiceHandler(service, worker, admission, metrics) for service in SERVICES.values())
-        )
         names = [service.full_name for service in SERVICES.values()]
         calls = AnonymousCalls(admission.limits)
         self._health = BoundedHealth(calls)
@@ -132,7 +129,7 @@ class TokenRequired(grpc.aio.ServerInterceptor):
         if handler is None or not handler_call_details.method.startswith(self._prefixes):
             return handler
         try:
-            self._admission.authenticate(handler_call_details.invocation_metadata)
+            await self._admission.authenticate(handler_call_details.invocation_metadata)
         except DispatchError as error:
             return _refusing(handler, errors.status_of(error))
         return handler

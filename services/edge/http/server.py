@@ -187,6 +187,7 @@ class HttpServer:
         Methods of the contract charge their callers themselves.
         """
         path = _page_of(request.match_info.route.resource)
+        await sign_in.identify(request)
         caller = sign_in.viewer_of(request)
         connection_of(request).begin_request(has_token=caller is not None)
         if caller is None:

@@ -79,30 +79,42 @@ class LoginCodes:
 COOKIE = "gig-token"
 ADMISSION = web.AppKey("admission", AdmissionControl)
 LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
+# The key of a request under which it holds its caller, or why it has none.
+_CALLER = web.RequestKey[Caller | DispatchError]("caller")
+
+
+async def identify(request: web.Request) -> None:
+    """Check the token of a request. Call it once, before the other functions."""
+    admission = request.app[ADMISSION]
+    try:
+        if AUTHORIZATION in request.headers:
+            values = request.headers.getall(AUTHORIZATION)
+            request[_CALLER] = await admission.authenticate([(AUTHORIZATION, value) for value in values])
+        elif COOKIE in request.cookies:
+            request[_CALLER] = await admission.caller(request.cookies[COOKIE])
+        else:
+            request[_CALLER] = NoCaller("NO_TOKEN", f"sign in with a token, or {TOKEN_HINT}")
+    except DispatchError as error:
+        request[_CALLER] = error
 
 
 def caller_of(request: web.Request) -> Caller:
     """Return the caller. Raises NoCaller without a valid token."""
-    admission = request.app[ADMISSION]
-    if AUTHORIZATION in request.headers:
-        return admission.authenticate([(AUTHORIZATION, value) for value in request.headers.getall(AUTHORIZATION)])
-    token = request.cookies.get(COOKIE)
-    if token is None:
-        raise NoCaller("NO_TOKEN", f"sign in with a token, or {TOKEN_HINT}")
-    return admission.tokens.caller(token)
+    found = request[_CALLER]
+    if isinstance(found, DispatchError):
+        raise found
+    return found
 
 
 def viewer_of(request: web.Request) -> Caller | None:
     """Return the caller, or None if anonymous."""
-    try:
-        return caller_of(request)
-    except DispatchError:
-        return None
+    found = request[_CALLER]
+    return found if isinstance(found, Caller) else None
 
 
 def check_role(request: web.Request, roles: Collection[str]) -> None:
     """Raise NoCaller or NotAllowed unless the caller has one of the roles."""
-    if caller_of(request).role not in roles:
+    if not any(role in roles for role in caller_of(request).roles):
         raise NotAllowed("NOT_YOUR_ROLE", f"{request.path} requires one of these roles: {', '.join(sorted(roles))}")
 
 
@@ -126,7 +138,7 @@ async def sign_in(request: web.Request) -> web.Response:
         if token_of_code is None:
             raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
         token = token_of_code
-    viewer = request.app[ADMISSION].tokens.caller(token)
+    viewer = await request.app[ADMISSION].caller(token)
     response = _session_response(viewer)
     response.set_cookie(
         COOKIE,
