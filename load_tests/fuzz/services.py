@@ -85,7 +85,7 @@ async def fuzz_services(messages: int, restarts: int, seed: int, progress: Calla
         async with stored_log(resolve({"data_dir": server.data_dir})) as store:
             proof = await verify_log(store.read(), traffic.acks.lines())
         run.failures += [f"the log: {line}" for line in proof.first_violations]
-        run.failures += server.output_lines("incident ")[:10]
+        run.failures += server.incidents()[:10]
     accepted = sum(codes["OK"] for codes in run.codes.values())
     if not run.failures and accepted < LEAST_ACCEPTED * run.sent:
         run.failures.append(f"only {accepted} of {run.sent} requests were accepted, so the run does not test enough")

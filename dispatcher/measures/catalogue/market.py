@@ -178,12 +178,13 @@ class Rounds:
         results["held"] += body.held
         results["bundled"] += body.bundled
         results["truncated"] += len(body.truncated_job_ids)
-        assigned = body.assigned_numbers[:]
-        offers = len(assigned) - assigned.count(0) - body.overtaken - body.bundled
-        self.last = LastRound(
-            records.sequence, records.now_us, body.jobs, body.couriers, offers, body.held, body.bundled
-        )
+        self.last = LastRound(records.sequence, records.now_us, body.jobs, body.couriers, 0, body.held, body.bundled)
         self.removed = {FILTERS[count.gate]: count.removed for count in body.unmatched_gates}
+
+    @on("offer_made")
+    def add_offer(self, body: events_pb.OfferMade, _records: Records) -> None:
+        if self.last is not None and body.offer.round_sequence == self.last.sequence:
+            self.last.offers += 1
 
 
 market_metrics(

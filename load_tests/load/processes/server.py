@@ -6,6 +6,7 @@ import asyncio
 import atexit
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -171,6 +172,10 @@ class ServerProcess:
         """Return the lines of the output that contain this text."""
         with self._output.open(encoding="utf-8-sig", errors="replace") as output:
             return [line.strip() for line in output if text in line]
+
+    def incidents(self) -> list[str]:
+        """Return the unexpected errors in the output, each with its traceback."""
+        return re.findall(r"incident .*(?:\n  .*)*", self._output.read_text("utf-8-sig", errors="replace"))
 
     def tail(self) -> str:
         """Return the end of the output."""

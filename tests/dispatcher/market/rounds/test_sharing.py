@@ -9,9 +9,12 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market import PositionDelta, queries
+from dispatcher.measures import Measures
+from dispatcher.measures.catalogue.market import Rounds
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
 from gig.v1.job_pb2 import STOP_KIND_DROPOFF as DROPOFF
 from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
+from matching.solve.round import solve
 from tests.support.kit import Bench, north, place_at
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.zones import collection, square
@@ -82,6 +85,22 @@ def test_two_deliveries_from_one_kitchen_are_offered_together() -> None:
     assert [len(offer.jobs) for offer in made] == [2]
     assert [stop.kind for stop in made[0].plan] == [PICKUP, PICKUP, DROPOFF, DROPOFF]
     assert events[0].round_settled.bundled == 1
+
+
+@pytest.mark.parametrize(("overtaken", "offers"), [(False, 1), (True, 0)])
+def test_the_last_round_counts_the_offers_that_it_made(overtaken: bool, offers: int) -> None:
+    bench, measures = Bench(sharing()), Measures()
+    bench.online("bo", WEST)
+    for number in range(2):
+        bench.place(f"meal-{number}", kind=types_pb2.JOB_KIND_DELIVERY, pickup=WEST, dropoff=NEAR_WEST)
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    if overtaken:
+        bench.do(commands.GoOffline(courier_id="bo"))
+    bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
+    for event in bench.log:
+        measures.apply(event)
+    last = measures[Rounds].last
+    assert (last.bundled, last.offers) == (1, offers)
 
 
 def test_a_released_job_that_joins_a_bundle_does_not_keep_the_distance_of_its_first_courier() -> None:
