@@ -89,7 +89,7 @@ class AdmissionControl:
 
     async def caller(self, token: str) -> Caller:
         """Return the caller whom a token proves. Raises NoCaller."""
-        return self.tokens.caller(token)
+        return await self.tokens.caller(token)
 
     def overloaded(self, method: Method, caller: Caller) -> bool:
         """Charge a call to the capacity of the server; return whether the capacity is used up.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from dataclasses import dataclass
 from typing import get_args
@@ -11,8 +12,10 @@ from prometheus_client import CollectorRegistry
 from services.calls.bus import Bus
 from services.calls.tracing import traced
 from services.edge.admit import AdmissionControl
+from services.edge.auth.claims import ROLE_CLAIM
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile, KeysError
+from services.edge.auth.provider import Provider
 from services.edge.auth.tls import Certificates, TlsError, TlsFiles
 from services.edge.auth.tokens import Tokens
 from services.edge.grpc.server import RpcOptions, RpcServer
@@ -24,7 +27,7 @@ from services.edge.pages.base_map import BaseMaps, base_maps
 from services.edge.pages.live_feed import MAX_PER_PERSON, FeedLimit, FeedLimits
 from services.edge.serve import CallMetrics
 from services.runtime import process
-from services.runtime.settings import Public, Settings, SettingsError
+from services.runtime.settings import Public, Settings, SettingsError, seconds_of
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +56,7 @@ def edge_config(settings: Settings) -> EdgeConfig:
     """Read the keys, certificates and map tiles that the settings name. Raises SettingsError."""
     grpc_connections, http_limits = _connections(settings)
     return EdgeConfig(
-        tokens=_tokens(settings),
+        tokens=token_verifier(settings),
         certificates=_certificates(settings),
         quotas=Quotas(
             calls_per_second=settings.calls_per_second,
@@ -74,17 +77,29 @@ def edge_config(settings: Settings) -> EdgeConfig:
     )
 
 
-def _tokens(settings: Settings) -> Tokens:
-    """Return the token verifier. Without configured keys, it uses a development key, which is created if missing."""
+def token_verifier(settings: Settings) -> Tokens:
+    """Return the token verifier. Without keys and a provider, it uses the development key. Raises SettingsError."""
+    provider = Provider(settings) if settings.oidc_issuer else None
+    path = settings.token_keys
+    # The keys of a file may be a provider's, unless there is one. Only other keys also sign the tokens of `gig token`.
+    role_claims = (settings.role_claim,) if path and not provider else (settings.role_claim, ROLE_CLAIM)
     try:
-        if settings.token_keys is None:
+        if path is None and provider is None:
             development_issuer(settings.data_dir)
             log.info("tokens are checked with the development key in %s", settings.data_dir)
-        keys = KeyFile(settings.token_keys or settings.data_dir / JWKS_FILE)
+            path = settings.data_dir / JWKS_FILE
+        keys = None if path is None else KeyFile(path)
     except (KeysError, OSError) as error:
         setting = "data_dir" if settings.token_keys is None else "token_keys"
         raise SettingsError(f"{setting}: {error}") from error
-    return Tokens(keys, settings.token_audience, settings.token_issuer)
+    return Tokens(
+        keys,
+        settings.token_audience,
+        settings.token_issuer,
+        role_claims=role_claims,
+        provider=provider,
+        longest_s=seconds_of(settings.token_max_lifetime),
+    )
 
 
 def _certificates(settings: Settings) -> Certificates | None:
@@ -144,12 +159,16 @@ class Edge:
             public_url=settings.public_url,
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
+        self._provider = config.tokens.provider
+        self._following: asyncio.Task[None] | None = None
         self.ports: dict[str, int] = {}
 
     async def start(self) -> None:
         tls = self._certificates.http_context() if self._certificates is not None else None
         await self._http.start(self._settings.http_address, tls)
         await self._rpc.start()
+        if self._provider is not None:
+            self._following = asyncio.create_task(self._provider.follow())
         self.ports = {"grpc": self._rpc.port, "http": self._http.port}
 
     async def drain(self) -> None:
@@ -159,3 +178,5 @@ class Edge:
     async def stop(self) -> None:
         await self._rpc.stop(GRACE_S)
         await self._http.stop()
+        if self._following is not None:
+            self._following.cancel()

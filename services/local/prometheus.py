@@ -83,14 +83,20 @@ def configuration(source: Source, interval: str, token_file: Path) -> dict[str, 
     return config
 
 
+def write_token(folder: Path, token: str) -> None:
+    """Replace the token of the Prometheus in a folder. It reads the file for each request."""
+    unfinished = folder / "token.new"
+    unfinished.touch(0o600)
+    unfinished.write_text(token, "utf-8")
+    unfinished.replace(folder / "token")
+
+
 def start(program: str, folder: Path, source: Source, port: int, interval: str = "5s") -> subprocess.Popen[bytes]:
     """Start a Prometheus that reads ``source``, listens on a port of this machine and keeps its data in ``folder``."""
     folder.mkdir(parents=True, exist_ok=True)
-    secret = folder / "token"
     if source.token:
-        secret.touch(0o600)
-        secret.write_text(source.token, "utf-8")
-    config = configuration(source, interval, secret)
+        write_token(folder, source.token)
+    config = configuration(source, interval, folder / "token")
     # JSON is valid YAML.
     (folder / "prometheus.yml").write_text(json.dumps(config), "utf-8")
     command = [

@@ -6,6 +6,7 @@ Options take precedence over GIG_ environment variables, variables over a TOML f
 from __future__ import annotations
 
 import difflib
+import ipaddress
 import os
 import re
 import tomllib
@@ -22,6 +23,7 @@ from pydantic import (
     BeforeValidator,
     Field,
     PrivateAttr,
+    SecretStr,
     ValidationError,
     field_serializer,
     model_validator,
@@ -74,7 +76,10 @@ MARKET = r"^[A-Za-z0-9._-]{1,64}$"
 NAME = r"^[A-Za-z0-9_-]{1,64}$"
 HTTP_URL = r"^(https?://[^/\s?#]+[^\s?#]*)?$"
 GEOCODER = r"^((photon|nominatim|pelias)\+https?://[^/\s?#]+[^\s#]*)?$"
+LIFETIME = r"^[1-9][0-9]{0,5}[smhd]$"
+UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 PATTERNS = {
+    LIFETIME: "must be a time such as 30m, 12h or 7d",
     ADDRESS: "must be host:port, for example 127.0.0.1:50051 or [::1]:50051",
     MARKET: "must be 1 to 64 letters, digits or ._-",
     NAME: "must be 1 to 64 letters, digits, _ or -",
@@ -188,6 +193,31 @@ def _check_public_url(url: str) -> str:
     return url and str(parts.origin())
 
 
+def is_protected_url(url: str) -> bool:
+    """Return whether requests to a URL are safe from the network: it has https, or is on this machine."""
+    try:
+        parts = URL(url)
+        if parts.scheme == "https":
+            return bool(parts.host)
+        host = parts.host or ""
+        return parts.scheme == "http" and (host == "localhost" or ipaddress.ip_address(host).is_loopback)
+    except ValueError:
+        return False
+
+
+def _check_issuer(url: str) -> str:
+    """Return the URL of an identity provider, or an empty one."""
+    if url and (not is_protected_url(url) or re.search(r"[\s?#@]|/\.well-known/", url)):
+        text = "must be the issuer's URL, such as https://id.example.com/realms/gig; http:// works only on this machine"
+        raise PydanticCustomError("oidc_issuer", text)
+    return url
+
+
+def seconds_of(lifetime: str) -> int:
+    """Return the seconds of a time that matches LIFETIME."""
+    return int(lifetime[:-1]) * UNITS_S[lifetime[-1]]
+
+
 def _split_markets(value: Any) -> Any:
     """Split strings of market ids that are separated by commas."""
     texts = _texts(value)
@@ -294,13 +324,42 @@ class Settings(BaseSettings):
     solver_processes: Annotated[int, Unit("processes")] = Field(
         2, ge=1, le=64, description="Processes that match jobs to couriers. They share the parts of a large round."
     )
+    oidc_issuer: Annotated[str, AfterValidator(_check_issuer)] = Field(
+        "",
+        description="URL of an identity provider (OpenID Connect). The server accepts its tokens, and the web pages "
+        "sign people in there. The development key then does not work.",
+    )
+    oidc_audience: str = Field("", description="Audience (aud) of the provider's tokens. Required with oidc_issuer.")
+    oidc_client_id: str = Field(
+        "", description="Client id of the web pages at the provider. Without it, oidc_audience."
+    )
+    oidc_client_secret: SecretStr = Field(
+        SecretStr(""),
+        description="Secret of that client, if it has one. Set it in the environment or the file: other users of this "
+        "machine can read options.",
+    )
+    oidc_scopes: Annotated[tuple[str, ...], BeforeValidator(_split_names)] = Field(
+        (),
+        description="Scopes that the web pages ask for besides openid. Without it, profile, offline_access and the "
+        "value of role_claim, where the provider offers them.",
+    )
+    role_claim: str = Field(
+        "role", min_length=1, description="Claim with a person's roles: its name, or a path such as realm_access.roles."
+    )
+    token_max_lifetime: str = Field(
+        "7d", pattern=LIFETIME, description="Longest life of a token, such as 12h. Tokens that live longer are refused."
+    )
     token_keys: Path | None = Field(
         None,
-        description="Public keys that check tokens: a JWKS or PEM file, read again when it changes. Without it, the "
-        "server creates a development key in data_dir, and `gig token` signs with it.",
+        description="Public keys that check tokens: a JWKS or PEM file, read again when it changes. Without it and "
+        "oidc_issuer, the server creates a development key in data_dir, and `gig token` signs with it.",
     )
-    token_audience: str = Field("gig-dispatch", min_length=1, description="Audience (aud) that tokens must have.")
-    token_issuer: str = Field("", description="Issuer (iss) that tokens must have. Without it, any issuer is accepted.")
+    token_audience: str = Field(
+        "gig-dispatch", min_length=1, description="Audience (aud) that tokens must have, except the provider's."
+    )
+    token_issuer: str = Field(
+        "", description="Issuer (iss) that tokens must have, except the provider's. Without it, any issuer is accepted."
+    )
     without_token: PublicNames = Field(
         ("health", "reflection", "metrics", "live"),
         description="What works without a token: any of health, reflection, metrics and live (the live page, which "
@@ -428,6 +487,15 @@ class Settings(BaseSettings):
     @field_serializer("market")
     def _join_markets(self, names: tuple[str, ...]) -> str:
         return ",".join(names)
+
+    @model_validator(mode="after")
+    def _provider_is_complete(self) -> Self:
+        if self.oidc_issuer and not self.oidc_audience:
+            raise ValueError("oidc_issuer needs oidc_audience: set it to the audience (aud) of the provider's tokens")
+        for name in ("oidc_audience", "oidc_client_id", "oidc_client_secret", "oidc_scopes"):
+            if getattr(self, name) and not self.oidc_issuer:
+                raise ValueError(f"{name} needs oidc_issuer: set it to the URL of the identity provider")
+        return self
 
     @model_validator(mode="after")
     def _tls_is_complete(self) -> Self:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from services.calls.caller import bearer
 from services.edge.auth.issuing import Issuer
 
-# Longer than any run.
-LIFETIME_S = 7 * 86400
+# Longer than any run, and shorter than the longest life of a token, also if a server's clock is set back by a day.
+LIFETIME_S = 5 * 86400
 
 Metadata = tuple[tuple[str, str], ...]
 

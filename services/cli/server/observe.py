@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import subprocess
+import threading
+import time
 from pathlib import Path
 from typing import Annotated
 
@@ -48,7 +50,8 @@ TlsCa = Annotated[
 # Accepted and ignored, because earlier versions required this option.
 UnusedTlsKey = Annotated[Path | None, typer.Option("--tls-key", hidden=True)]
 OPEN = "What the server allows without a token. If this does not include metrics, Prometheus uses a token."
-TOKEN_S = 365 * 86400
+# Seconds for which a development token of Prometheus is valid, and between two new ones.
+TOKEN_S, RENEW_EVERY_S = 600, 60
 Interval = Annotated[str, typer.Option(help="Time between two readings of the metrics, for example 5s or 1m.")]
 
 
@@ -72,13 +75,13 @@ def observe(
     """
     if edge and not re.fullmatch(r"https?://[^/?#]+/?", edge):
         fail("--edge must be a URL such as http://host:9464", USAGE)
+    folder = settings.data_dir / "prometheus"
     if "metrics" not in settings.without_token and not token:
-        token = issuer_of(None, settings).token("researcher", "prometheus", TOKEN_S)
+        token = _renewed_token(settings, folder)
     try:
         executable = prometheus.binary(program)
     except prometheus.PrometheusMissing as error:
         fail(str(error), FAILED)
-    folder = settings.data_dir / "prometheus"
     source = prometheus.Source(edge.rstrip("/") or settings.http_address, token, tls_ca or settings.tls_certificate)
 
     def start() -> subprocess.Popen[bytes]:
@@ -91,3 +94,16 @@ def observe(
         code = child.run(start)
     if not child.asked_to_stop:
         fail(prometheus.failure(folder, port, code), FAILED)
+
+
+def _renewed_token(settings: Settings, folder: Path) -> str:
+    """Return a development token for the Prometheus in a folder, and give it new ones while this process runs."""
+    issuer = issuer_of(None, settings)
+
+    def renew() -> None:
+        while True:
+            time.sleep(RENEW_EVERY_S)
+            prometheus.write_token(folder, issuer.token("researcher", "prometheus", TOKEN_S))
+
+    threading.Thread(target=renew, daemon=True).start()
+    return issuer.token("researcher", "prometheus", TOKEN_S)

@@ -21,11 +21,9 @@ from services.edge.auth.issuing import (
     read_private_key,
     write_private_key,
 )
-from services.runtime.settings import Settings
+from services.runtime.settings import LIFETIME, PATTERNS, Settings, seconds_of
 
 keys_app = typer.Typer(help="Create keys that sign tokens, and publish their public parts.", no_args_is_help=True)
-
-UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
 Role = Annotated[
     Literal["client", "courier", "vendor", "reviewer", "operator", "researcher"],
@@ -40,7 +38,7 @@ Key = Annotated[
 Algorithm = Annotated[Literal["ES256", "EdDSA"], typer.Option(help="Signature algorithm.")]
 
 
-@options.with_settings("data_dir", "token_audience", "token_issuer")
+@options.with_settings("data_dir", "token_audience", "token_issuer", "token_max_lifetime")
 def token(
     role: Role,
     person_id: PersonId,
@@ -51,11 +49,11 @@ def token(
 ) -> None:
     """Create a development token.
 
-    In production, your identity provider issues the tokens, and `gig serve --token-keys` reads its public keys.
+    In production, your identity provider issues the tokens: see `gig serve --oidc-issuer`.
     """
     if not PERSON_ID.fullmatch(person_id):
         fail("ID must be 1 to 128 letters, digits or ._:@-", USAGE)
-    seconds = _seconds(lifetime)
+    seconds = _seconds(lifetime, settings.token_max_lifetime)
     text = issuer_of(key, settings).token(role, person_id, seconds)
     if as_json:
         print(json.dumps({"token": text, "role": role, "id": person_id, "expires": int(time.time()) + seconds}))
@@ -95,8 +93,9 @@ def publish(
         print(jwks([Issuer(read_private_key(path)) for path in keys]), end="")
 
 
-def _seconds(text: str) -> int:
-    match = re.fullmatch(r"(\d{1,6})([smhd])", text)
-    if match is None or int(match[1]) == 0:
-        fail(f"--lifetime must be a time such as 30m, 12h or 7d, not {text!r}", USAGE)
-    return int(match[1]) * UNITS_S[match[2]]
+def _seconds(text: str, longest: str) -> int:
+    if not re.fullmatch(LIFETIME, text):
+        fail(f"--lifetime {PATTERNS[LIFETIME]}, not {text!r}", USAGE)
+    if seconds_of(text) > seconds_of(longest):
+        fail(f"--lifetime must be at most {longest}; or raise --token-max-lifetime, here and for the server", USAGE)
+    return seconds_of(text)

@@ -28,7 +28,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
-from services.edge.auth.keys import SUPPORTED_KEYS, UNREADABLE, KeysError, reason
+from services.edge.auth.keys import UNREADABLE, KeysError, reason
 from services.edge.auth.tokens import AUDIENCE
 
 PrivateKey = EllipticCurvePrivateKey | Ed25519PrivateKey
@@ -49,6 +49,7 @@ class Issuer:
     def token(self, role: str, person_id: str, lifetime_s: float) -> str:
         now_s = int(time.time())
         content = {"sub": person_id, "role": role, "aud": self._audience, "iat": now_s, "exp": now_s + int(lifetime_s)}
+        content["jti"] = secrets.token_hex(8)
         if self._name:
             content["iss"] = self._name
         return jwt.encode(content, self._key, self._algorithm, headers={"kid": self.jwk["kid"]})
@@ -68,7 +69,7 @@ def read_private_key(path: Path) -> PrivateKey:
         isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1)
     ):
         return key
-    raise KeysError(f"{path}: unsupported kind of key: {SUPPORTED_KEYS}")
+    raise KeysError(f"{path}: unsupported kind of key: create one for ES256 or EdDSA with `gig keys new`")
 
 
 def write_private_key(path: Path, key: PrivateKey) -> None:

@@ -1,4 +1,4 @@
-"""The public keys that check tokens: a JWKS or PEM file, which is read again when it changes."""
+"""The public keys that check tokens: JSON Web Key Sets, and a JWKS or PEM file that is read again when it changes."""
 
 from __future__ import annotations
 
@@ -14,13 +14,15 @@ import jwt
 from cryptography.exceptions import InternalError, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 log = logging.getLogger(__name__)
 
 # Seconds between two checks for changes of the file.
 CHECK_EVERY_S = 1.0
-SUPPORTED_KEYS = "tokens are signed by ES256 (P-256) or EdDSA (Ed25519)"
+SHORTEST_RSA_BITS = 2048
+SUPPORTED_KEYS = f"tokens are signed by RS256 or PS256 ({SHORTEST_RSA_BITS} bits or more), ES256 or EdDSA (Ed25519)"
 # Errors that the library raises for bytes that are not a key. A damaged key may raise InternalError.
 UNREADABLE = (ValueError, TypeError, UnsupportedAlgorithm, InternalError)
 
@@ -31,10 +33,10 @@ class KeysError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class VerifyingKey:
-    """A key and its algorithm. The algorithm in a token's header is ignored."""
+    """A key and the algorithms that it may check. A token's header can only choose among them."""
 
     key: Any
-    algorithm: str
+    algorithms: tuple[str, ...]
 
 
 class KeyFile:
@@ -87,7 +89,14 @@ def read_keys(path: Path) -> Mapping[str, VerifyingKey]:
         raise KeysError(f"cannot read the keys for tokens: {error}") from error
     if text.lstrip().startswith("-----BEGIN"):
         return {"": _from_pem(path, text)}
-    return _from_jwks(path, text)
+    try:
+        content = json.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise KeysError(f"{path} is not a JSON Web Key Set: {error}") from error
+    keys = keys_of_set(content, str(path))
+    if not keys:
+        raise KeysError(f"{path} holds no usable key: {SUPPORTED_KEYS}")
+    return keys
 
 
 def _from_pem(path: Path, text: str) -> VerifyingKey:
@@ -95,11 +104,9 @@ def _from_pem(path: Path, text: str) -> VerifyingKey:
         key = load_pem_public_key(text.encode())
     except UNREADABLE as error:
         raise KeysError(f"{path} is not a public key in PEM: {reason(error)}") from error
-    if isinstance(key, EllipticCurvePublicKey) and isinstance(key.curve, SECP256R1):
-        return VerifyingKey(key, "ES256")
-    if isinstance(key, Ed25519PublicKey):
-        return VerifyingKey(key, "EdDSA")
-    raise KeysError(f"{path}: unsupported kind of key: {SUPPORTED_KEYS}")
+    if not _algorithms(key):
+        raise KeysError(f"{path}: unsupported kind of key: {SUPPORTED_KEYS}")
+    return VerifyingKey(key, _algorithms(key))
 
 
 def reason(error: Exception) -> str:
@@ -107,24 +114,39 @@ def reason(error: Exception) -> str:
     return "the key is damaged" if isinstance(error, InternalError) else str(error)
 
 
-def _from_jwks(path: Path, text: str) -> Mapping[str, VerifyingKey]:
-    try:
-        keys = {
-            str(jwk.get("kid", "")): VerifyingKey(jwt.PyJWK(dict(jwk)).key, _algorithm(jwk))
-            for jwk in _usable(json.loads(text)["keys"])
-        }
-    except (*UNREADABLE, KeyError, AttributeError, RecursionError, jwt.PyJWTError) as error:
-        raise KeysError(f"{path} is not a JSON Web Key Set: {reason(error)}") from error
-    if not keys:
-        raise KeysError(f"{path} holds no usable key: {SUPPORTED_KEYS}")
+def keys_of_set(content: Any, source: str) -> Mapping[str, VerifyingKey]:
+    """Return the keys of a JSON Web Key Set that can check tokens, by their ids. Providers publish others too.
+
+    ``source``: the set's file or URL, for messages. Raises KeysError if the content is no such set.
+    """
+    jwks = content.get("keys") if isinstance(content, dict) else None
+    if not isinstance(jwks, list) or not all(isinstance(jwk, dict) for jwk in jwks):
+        raise KeysError(f"{source} is not a JSON Web Key Set: it needs a list of keys")
+    keys = {}
+    for jwk in jwks:
+        if jwk.get("use", "sig") != "sig":
+            continue
+        key_id = str(jwk.get("kid", ""))
+        try:
+            keys[key_id] = _from_jwk(jwk)
+        except (*UNREADABLE, KeyError, AttributeError, jwt.PyJWTError):
+            log.warning("%s: the key %r is ignored: %s", source, key_id, SUPPORTED_KEYS)
     return keys
 
 
-def _usable(jwks: list[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-    """Return the keys that can check tokens. Identity providers may publish other keys in the same set."""
-    return [jwk for jwk in jwks if _algorithm(jwk) and jwk.get("use", "sig") == "sig"]
+def _from_jwk(jwk: dict[str, Any]) -> VerifyingKey:
+    """Return a JSON Web Key with the algorithm that it names, or else with all that suit it."""
+    key = jwt.PyJWK({name: jwk[name] for name in ("kty", "crv", "n", "e", "x", "y") if name in jwk}).key
+    algorithms = tuple(name for name in _algorithms(key) if jwk.get("alg", name) == name)
+    if not algorithms:
+        raise KeysError(SUPPORTED_KEYS)
+    return VerifyingKey(key, algorithms)
 
 
-def _algorithm(jwk: Mapping[str, Any]) -> str:
-    """Return the signature algorithm of a JSON Web Key, or an empty string for an unsupported kind of key."""
-    return {("EC", "P-256"): "ES256", ("OKP", "Ed25519"): "EdDSA"}.get((str(jwk.get("kty")), str(jwk.get("crv"))), "")
+def _algorithms(key: object) -> tuple[str, ...]:
+    """Return the signature algorithms that suit a public key; none for an unsupported or weak key."""
+    if isinstance(key, RSAPublicKey) and key.key_size >= SHORTEST_RSA_BITS:
+        return "RS256", "PS256"
+    if isinstance(key, EllipticCurvePublicKey) and isinstance(key.curve, SECP256R1):
+        return ("ES256",)
+    return ("EdDSA",) if isinstance(key, Ed25519PublicKey) else ()

@@ -3,24 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
+import math
 import time
 from collections import OrderedDict
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
 from typing import Any
 
 import jwt
 
 from dispatcher.core.errors import NoCaller
 from dispatcher.core.times import LATEST_S
-from services.calls.caller import PERSON_ID, ROLES, Caller
+from services.calls.caller import ROLES, Caller
+from services.edge.auth.claims import ROLE_CLAIM, id_of_subject, roles_at
 from services.edge.auth.keys import KeyFile, VerifyingKey
+from services.edge.auth.provider import Provider, unavailable
 
 AUDIENCE = "gig-dispatch"
 # Seconds by which the clock of a token's issuer may differ from ours.
 LEEWAY_S = 30.0
-# Longer tokens are refused unread.
-LONGEST_TOKEN = 4096
+# Longer tokens are refused unread. Tokens that list many groups can exceed 8 KiB.
+LONGEST_TOKEN = 16 * 1024
 # The size of the cache of valid tokens. Checking a signature takes 0.1 ms, and apps send the same token many times.
 MAX_CACHED = 20_000
 # PyJWT checks the signature, the audience and the issuer. _caller checks the other claims, and names them in errors.
@@ -34,70 +39,155 @@ _PYJWT_OPTIONS: Any = {
 }
 
 
-class Tokens:
-    def __init__(self, keys: KeyFile, audience: str = AUDIENCE, issuer: str = "") -> None:
-        """``issuer``: the required issuer; empty accepts every issuer whose key is in the file."""
-        self._keys, self._audience, self._issuer = keys, audience, issuer
-        self._cache: OrderedDict[str, Caller] = OrderedDict()
-        self._generation = keys.generation
+@dataclass(frozen=True, slots=True)
+class _Signer:
+    """A key, and what its tokens must say. ``issuer``: empty for any. ``role_claims``: the first with roles counts."""
 
-    def caller(self, token: str) -> Caller:
-        """Return the caller that a token names. Raises NoCaller, whose message never contains the token."""
-        self._keys.refresh()
-        if self._keys.generation != self._generation:
+    key: VerifyingKey
+    audiences: tuple[str, ...]
+    issuer: str
+    role_claims: tuple[str, ...]
+
+
+class Tokens:
+    """Checks the tokens of a file's keys, of an identity provider, or of both.
+
+    ``audience``, ``issuer`` and ``role_claims`` apply to the file's keys. ``longest_s``: the longest life of a token.
+    """
+
+    def __init__(
+        self,
+        keys: KeyFile | None,
+        audience: str = AUDIENCE,
+        issuer: str = "",
+        *,
+        role_claims: tuple[str, ...] = (ROLE_CLAIM,),
+        provider: Provider | None = None,
+        longest_s: float = math.inf,
+    ) -> None:
+        self._file, self._audience, self._issuer, self._role_claims = keys, audience, issuer, role_claims
+        self.provider, self._longest_s = provider, longest_s
+        self._cache: OrderedDict[str, Caller] = OrderedDict()
+        self._generation = 0
+
+    async def caller(self, token: str) -> Caller:
+        """Return the caller that a token names.
+
+        Raises NoCaller, whose message never contains the token; or MarketUnavailable if the token needs a key that
+        the provider cannot send now.
+        """
+        if self._file is not None:
+            self._file.refresh()
+        generation = sum(keys.generation for keys in (self._file, self.provider) if keys is not None)
+        if generation != self._generation:
             self._cache.clear()
-            self._generation = self._keys.generation
+            self._generation = generation
         cached = self._cache.get(token)
         if cached is not None and cached.expires_s > time.time():
             self._cache.move_to_end(token)
             return cached
-        caller = self._check(token)
+        signer = await self._signer_of(token)
+        caller = _caller(token, _verified(token, signer), signer.role_claims, self._longest_s)
         self._cache[token] = caller
         if len(self._cache) > MAX_CACHED:
             self._cache.popitem(last=False)
         return caller
 
-    def _check(self, token: str) -> Caller:
-        """Check the signature and all claims, and return the caller. Raises NoCaller."""
+    async def claims(self, token: str) -> dict[str, Any]:
+        """Return the claims of a token with a valid signature, issuer and audience. Raises as ``caller`` does."""
+        return _verified(token, await self._signer_of(token))
+
+    async def _signer_of(self, token: str) -> _Signer:
+        """Return who has signed a token, if its issuer and its header are true."""
         if len(token) > LONGEST_TOKEN:
             raise _invalid(f"it is longer than {LONGEST_TOKEN} characters")
+        with _reading():
+            unverified = jwt.decode_complete(token, options={"verify_signature": False})
+        key_id, issuer = unverified["header"].get("kid"), unverified["payload"].get("iss")
+        own_keys, provider = self._file.keys if self._file is not None else {}, self.provider
+        if provider is not None and provider.is_named(issuer) and key_id not in own_keys:
+            return await _signer_at(provider, key_id)
+        if key := _key_named(own_keys, key_id):
+            return _Signer(key, (self._audience,), self._issuer, self._role_claims)
+        if provider is not None:
+            raise _invalid(f"its issuer (iss) is not {provider.issuer!r}, and its key (kid) is not known")
+        raise _invalid("its key (kid) is not known")
+
+
+async def _signer_at(provider: Provider, key_id: str | None) -> _Signer:
+    """Return the provider's key with this id. Fetch its keys again if the id is new."""
+    if _key_named(provider.keys, key_id) is None:
+        await provider.catch_up()
+    key = _key_named(provider.keys, key_id)
+    if key is None or provider.discovery is None:
+        raise unavailable() if provider.failure else _invalid("its key (kid) is not known")
+    return _Signer(key, provider.audiences, provider.discovery.issuer, (provider.role_claim,))
+
+
+def _key_named(keys: Mapping[str, VerifyingKey], key_id: str | None) -> VerifyingKey | None:
+    """Return the key that a header names (kid). With only one key, either id may be missing."""
+    if len(keys) == 1 and (key_id is None or "" in keys):
+        return next(iter(keys.values()))
+    return None if key_id is None else keys.get(key_id)
+
+
+@contextmanager
+def _reading() -> Iterator[None]:
+    """Raise NoCaller for a token that cannot be read. It may hold large numbers, deep nesting or lone surrogates."""
+    try:
+        yield
+    except (jwt.PyJWTError, ValueError, TypeError, RecursionError, OverflowError) as error:
+        raise _invalid("it cannot be read") from error
+
+
+def _verified(token: str, signer: _Signer) -> dict[str, Any]:
+    """Check the signature, the audience and the issuer, and return the claims. Raises NoCaller."""
+    with _reading():
         try:
-            key = self._key_of(jwt.get_unverified_header(token))
-            claims = jwt.decode(
+            return jwt.decode(
                 token,
-                key.key,
-                [key.algorithm],
-                audience=self._audience,
-                issuer=self._issuer or None,
+                signer.key.key,
+                signer.key.algorithms,
+                audience=signer.audiences,
+                issuer=signer.issuer or None,
                 options=_PYJWT_OPTIONS,
             )
         except jwt.InvalidAudienceError as error:
-            raise _invalid(f"its audience (aud) is not {self._audience!r}") from error
+            raise _invalid(f"its audience (aud) is not {signer.audiences[0]!r}") from error
         except jwt.InvalidIssuerError as error:
-            raise _invalid(f"its issuer (iss) is not {self._issuer!r}") from error
+            raise _invalid(f"its issuer (iss) is not {signer.issuer!r}") from error
         except jwt.MissingRequiredClaimError as error:
             raise _invalid(f"it lacks the claim {error.claim!r}") from error
         except jwt.InvalidSignatureError as error:
             raise _invalid("its signature does not match the key") from error
-        # Tokens may hold any bytes: large numbers, deep nesting, lone surrogates.
-        except (jwt.PyJWTError, ValueError, TypeError, RecursionError, OverflowError) as error:
-            raise _invalid("it cannot be read") from error
-        return _caller(claims, time.time())
-
-    def _key_of(self, header: dict[str, Any]) -> VerifyingKey:
-        """Return the key that the header names (kid). With only one key, either id may be missing."""
-        keys, key_id = self._keys.keys, header.get("kid")
-        if len(keys) == 1 and (key_id is None or "" in keys):
-            return next(iter(keys.values()))
-        key = keys.get(key_id) if isinstance(key_id, str) else None
-        if key is None:
-            raise _invalid("its key (kid) is not known")
-        return key
 
 
-def _caller(claims: dict[str, Any], now_s: float) -> Caller:
+def _caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ...], longest_s: float) -> Caller:
     """Return the caller that the claims name. Raises NoCaller, whose message names the invalid claim."""
-    expires_s = _time(claims, "exp")
+    expires_s = _expiry(claims, longest_s)
+    subject = claims.get("sub")
+    if subject is None:
+        raise _invalid("it lacks the claim 'sub'")
+    if not isinstance(subject, str) or not subject:
+        raise _invalid("its subject (sub) must be a string that is not empty")
+    roles = next((found for path in role_claims if (found := roles_at(claims, path))), None)
+    if roles is None:
+        path = role_claims[0]
+        raise _invalid(f"its claim {path!r} must name one of these roles: {', '.join(ROLES)}", role_claim=path)
+    return Caller(
+        roles[0],
+        id_of_subject(subject),
+        expires_s + LEEWAY_S,
+        roles=roles,
+        markets=_markets(claims),
+        device_id=_device_id(token, claims),
+        signed_in_s=_time(claims, "auth_time") or _time(claims, "iat") or 0.0,
+    )
+
+
+def _expiry(claims: dict[str, Any], longest_s: float) -> float:
+    """Return when a token expires. Raises NoCaller if it is not valid now, or lives longer than ``longest_s``."""
+    now_s, expires_s = time.time(), _time(claims, "exp")
     if expires_s is None:
         raise _invalid("it lacks the claim 'exp'")
     if now_s >= expires_s + LEEWAY_S:
@@ -106,15 +196,19 @@ def _caller(claims: dict[str, Any], now_s: float) -> Caller:
     if begins_s is not None and now_s < begins_s - LEEWAY_S:
         raise _invalid("it is not valid yet (nbf): compare the clocks")
     # Accept a future time of issue (RFC 7519, 4.1.6), so that calls go on when this machine's clock is set back.
-    _time(claims, "iat")
-    role, person_id = claims.get("role"), claims.get("sub")
-    if role not in ROLES:
-        raise _invalid(f"its claim 'role' must be one of {', '.join(ROLES)}")
-    if person_id is None:
-        raise _invalid("it lacks the claim 'sub'")
-    if not isinstance(person_id, str) or not PERSON_ID.fullmatch(person_id):
-        raise _invalid("its subject (sub) must be 1 to 128 letters, digits or ._:@-")
-    return Caller(role, person_id, expires_s + LEEWAY_S, markets=_markets(claims))
+    issued_s = _time(claims, "iat")
+    if expires_s - min(now_s + LEEWAY_S, math.inf if issued_s is None else issued_s) > longest_s:
+        raise _invalid(f"its claim 'exp' is more than {longest_s:.0f} s after 'iat' or now: get a shorter token")
+    return expires_s
+
+
+def _device_id(token: str, claims: dict[str, Any]) -> str:
+    """Return an id for the provider's session (sid), else for the token's id (jti), else for the token itself."""
+    for name in ("sid", "jti"):
+        if claims.get(name) and isinstance(claims[name], str):
+            return id_of_subject(claims[name])
+    # Leave out the signature: anybody can turn it into another valid one.
+    return hashlib.sha256(token.rpartition(".")[0].encode()).hexdigest()[:20]
 
 
 def _markets(claims: dict[str, Any]) -> frozenset[str]:
@@ -138,8 +232,8 @@ def _time(claims: dict[str, Any], name: str) -> float | None:
     return float(value)
 
 
-def _invalid(why: str) -> NoCaller:
-    return NoCaller("TOKEN_INVALID", f"the token is not valid: {why}")
+def _invalid(why: str, **metadata: str) -> NoCaller:
+    return NoCaller("TOKEN_INVALID", f"the token is not valid: {why}", **metadata)
 
 
 @asynccontextmanager

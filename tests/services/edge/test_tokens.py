@@ -43,9 +43,9 @@ def tokens(tmp_path_factory) -> Tokens:
 
 @pytest.mark.parametrize("algorithm", ["ES256", "EdDSA"])
 @pytest.mark.parametrize("role", ROLES)
-def test_a_valid_token_identifies_its_caller(tmp_path, algorithm, role) -> None:
+async def test_a_valid_token_identifies_its_caller(tmp_path, algorithm, role) -> None:
     issuer = Issuer(new_key(algorithm))
-    found = tokens_of(tmp_path, issuer).caller(issuer.token(role, "ann", 60))
+    found = await tokens_of(tmp_path, issuer).caller(issuer.token(role, "ann", 60))
     assert (found.role, found.person_id) == (role, "ann")
     assert 0 < found.seconds_left() <= 60 + 30
 
@@ -62,25 +62,24 @@ def claims(**changed: Any) -> str:
         (claims(exp=1_000_000_000), "expired"),
         (claims(exp=None), "'exp'"),
         (claims(sub=None), "'sub'"),
-        (claims(sub="a b"), "subject"),
-        (claims(sub="x" * 129), "subject"),
+        (claims(sub=""), "subject"),
         (claims(aud="another"), "audience"),
         (claims(aud=None), "'aud'"),
         (claims(nbf=3_999_999_999), "not valid yet"),
         (claims(role="emperor"), "role"),
         (claims(role=None), "role"),
-        (claims(role=["client"]), "role"),
+        (claims(role=[["client"]]), "role"),
         (Issuer(new_key()).token("client", "ann", 60), "is not known"),
         (jwt.encode({"sub": "ann"}, "s" * 64, "HS256", headers={"kid": ISSUER.jwk["kid"]}), "cannot be read"),
         (jwt.encode({"sub": "ann"}, None, "none", headers={"kid": ISSUER.jwk["kid"]}), "cannot be read"),
         (claims()[:-6], "signature"),
-        ("x" * 5000, "longer"),
+        ("x" * 17_000, "longer"),
         ("", "cannot be read"),
     ],
 )
-def test_an_invalid_token_is_refused_and_not_quoted(tokens, token, message) -> None:
+async def test_an_invalid_token_is_refused_and_not_quoted(tokens, token, message) -> None:
     with pytest.raises(NoCaller) as refused:
-        tokens.caller(token)
+        await tokens.caller(token)
     assert message in refused.value.message
     assert not token or token not in refused.value.message
 
@@ -109,35 +108,36 @@ VALID = {"sub": "ann", "role": "client", "aud": "gig-dispatch", "exp": 4_000_000
 
 @settings(max_examples=60, deadline=None)
 @given(name=st.sampled_from(["exp", "nbf", "iat", "role", "sub"]), value=ABSURD)
-def test_an_invalid_claim_is_refused_by_its_name(tokens, name, value) -> None:
-    assume(not (name == "sub" and isinstance(value, str) and PERSON_ID.fullmatch(value)))
+async def test_an_invalid_claim_is_refused_by_its_name(tokens, name, value) -> None:
+    assume(not (name == "sub" and isinstance(value, str) and value))
     with pytest.raises(NoCaller) as refused:
-        tokens.caller(signed(VALID | {name: value}))
+        await tokens.caller(signed(VALID | {name: value}))
     assert refused.value.reason == "TOKEN_INVALID"
     assert "token is not valid" in refused.value.message
     assert name in refused.value.message
 
 
 @pytest.mark.parametrize("exp", [4_000_000_000, 4_000_000_000.5, 253_402_300_799])
-def test_time_claims_may_have_fractions(tokens, exp) -> None:
-    assert tokens.caller(signed(VALID | {"exp": exp, "iat": 0, "nbf": 1.5})).expires_s == exp + 30
-    assert tokens.caller(signed(VALID | {"exp": exp, "iat": exp})).expires_s == exp + 30
+async def test_time_claims_may_have_fractions(tokens, exp) -> None:
+    assert (await tokens.caller(signed(VALID | {"exp": exp, "iat": 0, "nbf": 1.5}))).expires_s == exp + 30
+    assert (await tokens.caller(signed(VALID | {"exp": exp, "iat": exp}))).expires_s == exp + 30
 
 
 @pytest.mark.parametrize("payload", ["[]", "1", "null", '"x"', "NaN", "{", ""])
-def test_a_signed_payload_must_be_an_object(tokens, payload) -> None:
+async def test_a_signed_payload_must_be_an_object(tokens, payload) -> None:
     token = jwt.PyJWS().encode(payload.encode(), KEY, "ES256", headers={"kid": ISSUER.jwk["kid"]})
     with pytest.raises(NoCaller, match="not valid"):
-        tokens.caller(token)
+        await tokens.caller(token)
 
 
 @pytest.mark.parametrize("person_id", ["ann\n", "\nann", "ann\r\n", "ann\u2028"])
-def test_an_id_with_a_line_break_is_refused(tokens, person_id) -> None:
-    with pytest.raises(NoCaller, match="sub"):
-        tokens.caller(signed(VALID | {"sub": person_id}))
+async def test_a_subject_with_a_line_break_is_another_person_with_a_valid_id(tokens, person_id) -> None:
+    found = await tokens.caller(signed(VALID | {"sub": person_id}))
+    assert PERSON_ID.fullmatch(found.person_id)
+    assert found.person_id != "ann"
 
 
-def test_a_public_key_cannot_be_turned_into_a_shared_secret(tokens) -> None:
+async def test_a_public_key_cannot_be_turned_into_a_shared_secret(tokens) -> None:
     """The key decides how a token is checked, not the header."""
     public = KEY.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     header = {"alg": "HS256", "typ": "JWT", "kid": ISSUER.jwk["kid"]}
@@ -147,55 +147,57 @@ def test_a_public_key_cannot_be_turned_into_a_shared_secret(tokens) -> None:
     ]
     signature = base64.urlsafe_b64encode(hmac.new(public, b".".join(parts), hashlib.sha256).digest()).rstrip(b"=")
     with pytest.raises(NoCaller):
-        tokens.caller(b".".join([*parts, signature]).decode())
+        await tokens.caller(b".".join([*parts, signature]).decode())
 
 
 @given(text=st.text(max_size=300) | st.binary(max_size=300).map(lambda raw: raw.decode("latin-1")))
-def test_no_text_as_a_token_causes_an_internal_error(tokens, text) -> None:
+async def test_no_text_as_a_token_causes_an_internal_error(tokens, text) -> None:
     with pytest.raises(NoCaller):
-        tokens.caller(text)
+        await tokens.caller(text)
 
 
 @given(header=st.binary(max_size=80), body=st.binary(max_size=80), data=st.binary(max_size=70))
-def test_no_malformed_token_causes_an_internal_error(tokens, header, body, data) -> None:
+async def test_no_malformed_token_causes_an_internal_error(tokens, header, body, data) -> None:
     with pytest.raises(NoCaller):
-        tokens.caller(".".join(base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (header, body, data)))
+        await tokens.caller(
+            ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (header, body, data))
+        )
 
 
-def test_the_issuer_is_checked_where_one_is_set(tmp_path) -> None:
+async def test_the_issuer_is_checked_where_one_is_set(tmp_path) -> None:
     tokens = tokens_of(tmp_path, issuer="https://people.example")
     ours, other = (Issuer(KEY, name=f"https://{name}.example") for name in ("people", "other"))
-    assert tokens.caller(ours.token("client", "ann", 60)).person_id == "ann"
+    assert (await tokens.caller(ours.token("client", "ann", 60))).person_id == "ann"
     for wrong in (ISSUER.token("client", "ann", 60), other.token("client", "ann", 60)):
         with pytest.raises(NoCaller, match="iss"):
-            tokens.caller(wrong)
+            await tokens.caller(wrong)
 
 
-def test_keys_rotate_without_a_restart_and_a_broken_file_changes_nothing(tmp_path, monkeypatch) -> None:
+async def test_keys_rotate_without_a_restart_and_a_broken_file_changes_nothing(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(key_files, "CHECK_EVERY_S", 0.0)
     old, new, path = Issuer(new_key()), Issuer(new_key("EdDSA")), tmp_path / "keys.json"
     tokens = tokens_of(tmp_path, old)
     before, after = old.token("client", "ann", 60), new.token("client", "ann", 60)
-    tokens.caller(before)
+    await tokens.caller(before)
     with pytest.raises(NoCaller):
-        tokens.caller(after)
+        await tokens.caller(after)
     path.write_text(jwks([old, new]), "utf-8")
-    assert tokens.caller(before) == tokens.caller(before)
-    tokens.caller(after)
+    assert await tokens.caller(before) == await tokens.caller(before)
+    await tokens.caller(after)
     path.write_text("{", "utf-8")
-    tokens.caller(before)
+    await tokens.caller(before)
     path.write_text(jwks([new]), "utf-8")
-    tokens.caller(after)
+    await tokens.caller(after)
     with pytest.raises(NoCaller):
-        tokens.caller(before)
+        await tokens.caller(before)
     path.unlink()
-    tokens.caller(after)
+    await tokens.caller(after)
 
 
-def test_a_single_pem_key_is_accepted(tmp_path) -> None:
+async def test_a_single_pem_key_is_accepted(tmp_path) -> None:
     path = tmp_path / "key.pem"
     path.write_bytes(KEY.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
-    assert Tokens(KeyFile(path)).caller(ISSUER.token("courier", "bo", 60)).person_id == "bo"
+    assert (await Tokens(KeyFile(path)).caller(ISSUER.token("courier", "bo", 60))).person_id == "bo"
 
 
 @pytest.mark.parametrize(
@@ -210,9 +212,9 @@ def test_a_file_without_keys_is_reported(tmp_path, text) -> None:
 
 def test_unsupported_keys_are_skipped_and_refused_alone(tmp_path) -> None:
     path = tmp_path / "keys.json"
-    rsa = json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(generate_private_key(65537, 2048).public_key()))
+    rsa = json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(generate_private_key(65537, 1024).public_key()))
     path.write_text(json.dumps({"keys": [rsa]}), "utf-8")
-    with pytest.raises(KeysError, match="ES256"):
+    with pytest.raises(KeysError, match="2048 bits"):
         KeyFile(path)
     path.write_text(json.dumps({"keys": [rsa, ISSUER.jwk]}), "utf-8")
     assert len(KeyFile(path).keys) == 1

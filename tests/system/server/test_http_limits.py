@@ -173,7 +173,7 @@ async def test_anonymous_feeds_leave_seats_for_couriers_and_operators(small: Ser
     "sent",
     [
         request("/" + "a" * 9_000),
-        request("/healthz", headers="x: " + "a" * 9_000 + "\r\n"),
+        request("/healthz", headers="x: " + "a" * 33_000 + "\r\n"),
         request("/healthz", headers="".join(f"x-{number}: 1\r\n" for number in range(200))),
         request("/healthz", headers="no colon\r\n"),
         request("/healthz", headers="Content-Length: x\r\n"),

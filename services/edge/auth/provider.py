@@ -1,0 +1,183 @@
+"""An identity provider (OpenID Connect): its discovery document and its keys."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import secrets
+import time
+from collections.abc import Mapping
+from typing import Any
+
+import aiohttp
+from pydantic import BaseModel, ValidationError, field_validator
+
+from dispatcher.core.errors import MarketUnavailable
+from services.edge.auth.keys import VerifyingKey, keys_of_set
+from services.runtime.settings import Settings, is_protected_url
+
+log = logging.getLogger(__name__)
+
+# The file in the data directory with the last responses of the provider.
+SAVED_FILE = "identity-provider.json"
+# Seconds between two regular fetches. A key that the provider withdraws works this much longer.
+FETCH_EVERY_S = 60.0
+# Tokens with unknown keys can cause this many more fetches at once, and then one in each FETCH_GAP_S seconds.
+FETCH_BURST, FETCH_GAP_S = 4, 5.0
+# Limits of one request to the provider: seconds, and bytes of the response.
+TIME_LIMIT_S, LARGEST_RESPONSE = 5.0, 1 << 20
+
+
+class ProviderError(ValueError):
+    """The provider does not respond as OpenID Connect requires. The message is for the operator."""
+
+
+def unavailable() -> MarketUnavailable:
+    """Return the error for a caller who needs the provider while it fails. Callers retry it."""
+    text = "the server gets no usable response from the identity provider (its log says why): try again"
+    return MarketUnavailable("PROVIDER_UNAVAILABLE", text)
+
+
+class Discovery(BaseModel, frozen=True):
+    """The parts of a discovery document that the server uses. An issuer for programs alone may lack the endpoints."""
+
+    issuer: str
+    jwks_uri: str
+    authorization_endpoint: str | None = None
+    token_endpoint: str | None = None
+    end_session_endpoint: str | None = None
+    scopes_supported: tuple[str, ...] | None = None
+    token_endpoint_auth_methods_supported: tuple[str, ...] | None = None
+
+    @field_validator("jwks_uri", "authorization_endpoint", "token_endpoint", "end_session_endpoint")
+    @classmethod
+    def _is_protected(cls, url: str | None) -> str | None:
+        if url and not is_protected_url(url):
+            raise ValueError("must begin with https://")
+        return url
+
+
+class Provider:
+    """The keys of a provider by their ids. They stay in force while the provider fails, also after a restart.
+
+    ``generation`` increases when the keys change. ``failure``: why the last fetch failed; empty if it did not.
+    """
+
+    def __init__(self, settings: Settings) -> None:
+        self.issuer, self._path = settings.oidc_issuer, settings.data_dir / SAVED_FILE
+        self.client_id = settings.oidc_client_id or settings.oidc_audience
+        # The audience of an ID token is the client that asked for it.
+        self.audiences = tuple(dict.fromkeys((settings.oidc_audience, self.client_id)))
+        self.role_claim = settings.role_claim
+        self.discovery: Discovery | None = None
+        self.keys: Mapping[str, VerifyingKey] = {}
+        self.generation, self.failure = 0, ""
+        self._responses: dict[str, Any] = {}
+        self._fetching: asyncio.Task[None] | None = None
+        # The monotonic time from which a whole burst of fetches is allowed again.
+        self._rested_s = 0.0
+        with contextlib.suppress(OSError, ValueError, LookupError, TypeError):
+            self._use(json.loads(self._path.read_bytes()))
+
+    def is_named(self, issuer: object) -> bool:
+        """Return whether an issuer is the configured one. Operators may add or leave out a slash at its end."""
+        return isinstance(issuer, str) and issuer.rstrip("/") == self.issuer.rstrip("/")
+
+    async def follow(self) -> None:
+        """Fetch the keys now and then regularly, until cancelled."""
+        try:
+            while True:
+                await self._fetch_shared()
+                await asyncio.sleep(FETCH_EVERY_S)
+        finally:
+            if self._fetching is not None:
+                self._fetching.cancel()
+
+    async def catch_up(self) -> None:
+        """Fetch the keys because a caller needs an unknown one. Do nothing if callers have caused too many fetches."""
+        if self._fetching is None or self._fetching.done():
+            now_s = time.monotonic()
+            if self._rested_s - now_s > (FETCH_BURST - 1) * FETCH_GAP_S:
+                return
+            self._rested_s = max(self._rested_s, now_s) + FETCH_GAP_S
+        await self._fetch_shared()
+
+    async def _fetch_shared(self) -> None:
+        """Wait for the fetch in progress, or for a new one. It goes on if the caller is cancelled."""
+        if self._fetching is None or self._fetching.done():
+            self._fetching = asyncio.create_task(self._fetch())
+        await asyncio.shield(self._fetching)
+
+    async def _fetch(self) -> None:
+        try:
+            document = await _get(f"{self.issuer.rstrip('/')}/.well-known/openid-configuration")
+            responses = {"discovery": document, "jwks": await _get(self._read(document).jwks_uri)}
+            if responses != self._responses:
+                self._use(responses)
+                log.info("tokens are checked with %d keys of %s", len(self.keys), self.issuer)
+                await asyncio.to_thread(self._save, responses)
+        except ValueError as error:
+            if str(error) != self.failure:
+                log.warning("oidc_issuer: %s; %d known keys stay in force", error, len(self.keys))
+            self.failure = str(error)
+        else:
+            self.failure = ""
+
+    def _read(self, document: Any) -> Discovery:
+        """Return a discovery document. Raises ProviderError if it is invalid or names another issuer."""
+        try:
+            discovery = Discovery.model_validate(document)
+        except ValidationError as error:
+            first = error.errors()[0]
+            raise ProviderError(f"its discovery document is invalid: {first['loc']}: {first['msg']}") from None
+        if not self.is_named(discovery.issuer):
+            raise ProviderError(f"it calls itself {discovery.issuer[:200]!r}, but oidc_issuer is {self.issuer!r}")
+        return discovery
+
+    def _use(self, responses: dict[str, Any]) -> None:
+        """Use the provider's discovery document and keys. Raises ValueError, and then changes nothing."""
+        discovery = self._read(responses["discovery"])
+        self.keys = keys_of_set(responses["jwks"], discovery.jwks_uri)
+        self.discovery, self._responses = discovery, responses
+        self.generation += 1
+
+    def _save(self, responses: dict[str, Any]) -> None:
+        unfinished = self._path.with_name(f"{SAVED_FILE}.{secrets.token_hex(4)}")
+        try:
+            self._path.parent.mkdir(parents=True, exist_ok=True)
+            unfinished.write_text(json.dumps(responses), "utf-8")
+            unfinished.replace(self._path)
+        except OSError as error:
+            log.info("the provider's keys are not kept for the next start: %s", error)
+
+
+async def _get(url: str) -> dict[str, Any]:
+    """Return the JSON object at a URL. Raises ProviderError."""
+    status, content = await request_json("GET", url)
+    if status != 200:
+        raise ProviderError(f"{url} responds with status {status}")
+    return content
+
+
+async def request_json(
+    method: str, url: str, form: Mapping[str, str] | None = None, headers: Mapping[str, str] | None = None
+) -> tuple[int, dict[str, Any]]:
+    """Return the status and the JSON object of the provider's response. Raises ProviderError if there is none."""
+    timeout = aiohttp.ClientTimeout(total=TIME_LIMIT_S)
+    body = bytearray()
+    try:
+        async with (
+            # A proxy that the environment names applies to https, which keeps tokens secret from it.
+            aiohttp.ClientSession(timeout=timeout, trust_env=url.startswith("https:")) as session,
+            session.request(method, url, data=form, headers=headers, allow_redirects=False) as response,
+        ):
+            while len(body) <= LARGEST_RESPONSE and (chunk := await response.content.readany()):
+                body += chunk
+    except (aiohttp.ClientError, OSError, ValueError) as error:
+        raise ProviderError(f"{url} does not respond: {str(error) or 'time limit exceeded'}") from None
+    with contextlib.suppress(ValueError, RecursionError):
+        if isinstance(content := json.loads(body), dict):
+            return response.status, content
+    raise ProviderError(f"{url} responds with status {response.status} and no JSON object")
