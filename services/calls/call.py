@@ -32,11 +32,12 @@ class ConcurrencySlot(Protocol):
 class Call(Generic[M]):
     """A call of a method or page that the edge has authenticated, limited, validated and authorized.
 
-    ``method``: Service/Method, or the path of a page. ``request``: the decoded request; ``body``: its bytes as they
-    arrived. ``seconds_left``: wall seconds until the caller's deadline, None if there is none. ``market``: the market
-    that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or empty. ``slot``: the
-    call's concurrency slot at the edge, None for streams. ``language``: the code of the caller's preferred language.
-    ``has_addresses``: whether the worker must search a place of the request; only the edge sets it.
+    ``method``: Service/Method, or the path of a page. ``request``: the request as the edge has checked it; the bytes
+    that arrived are gone. ``seconds_left``: wall seconds until the caller's deadline, None if there is none.
+    ``market``: the market that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or
+    empty. ``slot``: the call's concurrency slot at the edge, None for streams. ``language``: the code of the caller's
+    preferred language. ``has_addresses``: whether the worker must search a place of the request; only the edge sets it.
+    ``digest``: the hash of the request before the worker has changed it; only the worker sets it.
 
     The worker calls ``report`` for people whose data a response contains without their id. ``accesses`` then returns
     the people to record on the log before the response is sent.
@@ -45,13 +46,13 @@ class Call(Generic[M]):
     method: str
     caller: Caller
     request: M
-    body: bytes
     seconds_left: float | None = None
     market: str = ""
     traceparent: str = ""
     slot: ConcurrencySlot | None = None
     language: str = ENGLISH.code
     has_addresses: bool = False
+    digest: int | None = None
     _subjects: list[str] = field(default_factory=list)
     _responded: bool = False
     # People who need no record: the caller, and those whom an earlier response recorded.

@@ -38,8 +38,8 @@ class CourierConnection(Protocol):
     async def welcome(self) -> None:
         """Send the courier's state, then the messages that the courier has missed."""
 
-    async def handle(self, message: courier_pb.ConnectRequest, body: bytes) -> None:
-        """Carry out a message and acknowledge it. ``body``: its bytes as they arrived."""
+    async def handle(self, message: courier_pb.ConnectRequest) -> None:
+        """Carry out a message and acknowledge it."""
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
         """Refuse the message with this number, which the edge did not accept. 0: the message has no valid number."""

@@ -28,8 +28,8 @@ from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
 M = TypeVar("M", bound=Message)
-# A function that decodes a request and returns it with its bytes in protobuf's binary format. Raises InvalidRequest.
-Reader = Callable[[type[Message], bytes], tuple[Message, bytes]]
+# A function that decodes a request. Raises InvalidRequest.
+Reader = Callable[[type[Message], bytes], Message]
 
 SCHEME = "bearer "
 TOKEN_HINT = "send `authorization: Bearer <token>` (`gig token` creates one for development)"
@@ -112,8 +112,7 @@ class AdmissionControl:
         limits.charge_calls(caller)
         # Charge the size before decoding, which takes time.
         limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
-        request: Any
-        request, body = read(method.request_class, data)
+        request: Any = read(method.request_class, data)
         _check_valid(request)
         acting = in_role_for(method, caller, origin.role, request)
         searches = _count_addresses(request)
@@ -125,7 +124,6 @@ class AdmissionControl:
             method.path,
             acting,
             request,
-            body,
             seconds_left,
             origin.market,
             origin.traceparent,
@@ -146,7 +144,7 @@ class AdmissionControl:
             raise InvalidField("hello", "must be the first message")
         _check_valid(message)
         acting = in_role_for(method, caller, origin.role, message.hello)
-        return Call(method.path, acting, message.hello, data, market=origin.market, traceparent=origin.traceparent)
+        return Call(method.path, acting, message.hello, market=origin.market, traceparent=origin.traceparent)
 
 
 def check_role(method: Method, caller: Caller) -> None:
@@ -190,25 +188,29 @@ def _count_addresses(request: Message) -> int:
     return len(places)
 
 
-def read_binary(message_class: type[M], data: bytes) -> tuple[M, bytes]:
+def read_binary(message_class: type[M], data: bytes) -> M:
     """Read a request in protobuf's binary format. Raises InvalidRequest."""
     request = decode(message_class, data)
     if request is None:
         raise InvalidRequest(NOT_A_REQUEST)
-    return request, data
+    return request
 
 
 def decode(message_class: type[M], data: bytes) -> M | None:
-    """Return the message, or None if the bytes are not a message of this class."""
+    """Return the message, or None if the bytes are not a message of this class.
+
+    Fields that the contract does not have are removed, because no rule limits them and the log must not store them.
+    """
     try:
         message: M = message_class.FromString(data)
     except DecodeError:
         return None
+    message.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
     return message
 
 
 def _check_valid(request: Message) -> None:
-    """Remove fields that the contract does not have. Raise InvalidRequest if the others break its rules."""
+    """Raise InvalidRequest if a request breaks the rules of the contract."""
     violations = invalid_status(request)
     if violations is not None:
         raise InvalidRequest(violations)
@@ -217,10 +219,8 @@ def _check_valid(request: Message) -> None:
 def invalid_status(request: Message) -> status_pb2.Status | None:
     """Return INVALID_ARGUMENT with every violation of a request, or None for a valid request.
 
-    This function first removes fields that the contract does not have, because their size is not limited and the log
-    must not store them. It ignores violations in single positions, because the worker may accept the others.
+    It ignores violations in single positions, because the worker may accept the others.
     """
-    request.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
     violations = [one for one in violations_of(request) if not names_value_of_column(request, one[0])]
     return errors.invalid(violations) if violations else None
 

@@ -53,8 +53,7 @@ class EchoConnection:
     async def welcome(self) -> None:
         self._outbox.send(courier_pb.ConnectResponse(welcome=courier_pb.Welcome(resume_token="token")))
 
-    async def handle(self, message: courier_pb.ConnectRequest, body: bytes) -> None:
-        assert courier_pb.ConnectRequest.FromString(body) == message
+    async def handle(self, message: courier_pb.ConnectRequest) -> None:
         self._outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=message.number)))
 
     def refuse(self, number: int, status: Any) -> None:

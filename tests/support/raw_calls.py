@@ -11,6 +11,7 @@ import grpc
 from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
+from dispatcher.core.messages import copied, parts
 from load_tests.load.people.wallet import Metadata
 from services.client.errors import LOST_WHILE_WRITING
 
@@ -79,3 +80,20 @@ async def outcomes(channel: grpc.aio.Channel, calls: Sequence[RawCall]) -> list[
 
     await asyncio.gather(*map(in_turn, turns.values()))
     return [found[number] for number in range(len(calls))]
+
+
+# Field 999 as text, and as an empty group.
+UNKNOWN_FIELDS = b"\xba\x3e\x06CANARY" + b"\xbb\x3e\xbc\x3e"
+
+
+def padded(message: Message) -> bytes:
+    """Return other bytes of the same message: with unknown fields at every depth, and with each single value twice."""
+    padding = copied(message)
+    found = [padding]
+    for part in found:
+        found += parts(part)
+        part.MergeFromString(UNKNOWN_FIELDS)
+    values = {
+        field.name: value for field, value in message.ListFields() if not field.is_repeated and not field.message_type
+    }
+    return type(message)(**values).SerializeToString() + padding.SerializeToString()

@@ -106,6 +106,7 @@ def redacted(record: Record, erased: Erased) -> Record:
         _redact_request(record, erased)
         if _is_opening(record):
             return record
+    record.DiscardUnknownFields()  # type: ignore[attr-defined]  # nobody knows whose data they hold
     remove_texts(record, erased)
     for part in parts(record):
         if not isinstance(part, events_pb.Request):

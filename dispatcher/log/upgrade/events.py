@@ -39,6 +39,9 @@ def convert(event: events_pb.Event) -> events_pb.Event:
     kind = event.WhichOneof("body")
     if kind in _CONVERTERS:
         _CONVERTERS[kind](getattr(event, kind), event.sequence)
+    if kind is not None:
+        # The workers of a cluster stored fields of requests that the contract does not have, of any size and content.
+        getattr(event, kind).DiscardUnknownFields()
     return event
 
 

@@ -38,6 +38,7 @@ Send = Callable[[pb.EdgeFrame, bool], None]
 
 def _first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.EdgeFrame:
     """Return the frame that begins a call."""
+    request = courier_pb.ConnectRequest(hello=call.request) if kind == pb.EDGE_FRAME_KIND_CONNECT else call.request
     return pb.EdgeFrame(
         number=number,
         kind=kind,
@@ -49,7 +50,7 @@ def _first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.Edg
         seconds_left=call.seconds_left,
         traceparent=call.traceparent,
         language=call.language,
-        body=call.body,
+        body=request.SerializeToString(),
     )
 
 
@@ -176,9 +177,9 @@ class OutgoingConnection:
         """Wait for the worker's first message, which the worker sends unprompted."""
         await self._welcomed
 
-    async def handle(self, message: courier_pb.ConnectRequest, body: bytes) -> None:
+    async def handle(self, message: courier_pb.ConnectRequest) -> None:
         """Send a message to the worker. Its acknowledgement comes through the outbox."""
-        self._add(pb.EDGE_FRAME_KIND_MESSAGE, body, patient=message.HasField("locations"))
+        self._add(pb.EDGE_FRAME_KIND_MESSAGE, message.SerializeToString(), patient=message.HasField("locations"))
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
         refusal = courier_pb.Refusal(number=number, status=status)

@@ -66,8 +66,7 @@ class RemoteLiveMarket:
         await self._ask(ACCESS, page, caller)
 
     async def _ask(self, method: str, text: str = "", caller: Caller = EDGE) -> bytes:
-        request = StringValue(value=text)
-        return await self._bus.request(self._market_id, Call(method, caller, request, request.SerializeToString()))
+        return await self._bus.request(self._market_id, Call(method, caller, StringValue(value=text)))
 
 
 def caller_of(frame: pb.EdgeFrame) -> Caller:

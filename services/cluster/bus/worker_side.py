@@ -57,9 +57,7 @@ def _call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
     caller = live.caller_of(frame)
     language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
-    return Call(
-        frame.method, caller, request, frame.body, seconds_left, traceparent=frame.traceparent, language=language
-    )
+    return Call(frame.method, caller, request, seconds_left, traceparent=frame.traceparent, language=language)
 
 
 def failure(number: int, method: str, error: Exception) -> pb.WorkerFrame:
@@ -152,7 +150,7 @@ class IncomingConnection:
                 self._traffic.gaps += 1
                 raise NotServed("")  # a frame is missing: the edge begins again
             if frame.kind == pb.EDGE_FRAME_KIND_MESSAGE:
-                await connection.handle(courier_pb.ConnectRequest.FromString(frame.body), frame.body)
+                await connection.handle(courier_pb.ConnectRequest.FromString(frame.body))
             elif frame.kind == pb.EDGE_FRAME_KIND_REFUSE:
                 refusal = courier_pb.Refusal.FromString(frame.body)
                 connection.refuse(refusal.number, refusal.status)

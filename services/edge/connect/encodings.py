@@ -94,7 +94,7 @@ class Encoding:
     write: Callable[[type[Message], bytes], bytes]
 
 
-def _read_json(message_class: type[Message], data: bytes) -> tuple[Message, bytes]:
+def _read_json(message_class: type[Message], data: bytes) -> Message:
     """Read a request in JSON. Raises InvalidRequest, which names every field of the wrong type."""
     message = message_class()
     try:
@@ -105,7 +105,7 @@ def _read_json(message_class: type[Message], data: bytes) -> tuple[Message, byte
         raise InvalidRequest(errors.invalid([], text)) from None
     if violations:
         raise InvalidRequest(errors.invalid(violations))
-    return message, message.SerializeToString(deterministic=True)
+    return message
 
 
 def _write_json(message_class: type[Message], response: bytes) -> bytes:

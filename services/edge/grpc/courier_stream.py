@@ -170,12 +170,12 @@ class CourierStream:
                 await self._charge(1)
                 self._refuse(0, errors.invalid([], "the message is not a ConnectRequest"))
             elif message.HasField("locations") and 0 < message.number <= MAX_NUMBER:
-                await self._pass_locations(message, data)
+                await self._pass_locations(message)
             else:
                 await self._charge(1)
-                await self._pass_message(message, data)
+                await self._pass_message(message)
 
-    async def _pass_locations(self, message: pb.ConnectRequest, data: bytes) -> None:
+    async def _pass_locations(self, message: pb.ConnectRequest) -> None:
         """Pass on a location batch, or refuse it beyond the limit. The worker checks its columns."""
         try:
             self._limits.charge_positions(self._caller.person_id, position_count(message.locations))
@@ -185,9 +185,9 @@ class CourierStream:
             self._refused_batches = min(self._refused_batches + 1, MAX_DOUBLINGS)
         else:
             self._refused_batches = 0
-            await self._connection.handle(message, data)
+            await self._connection.handle(message)
 
-    async def _pass_message(self, message: pb.ConnectRequest, data: bytes) -> None:
+    async def _pass_message(self, message: pb.ConnectRequest) -> None:
         """Pass on a valid message, or refuse an invalid one."""
         # The worker must not see refusals without a valid number, because they have no place in the order of messages.
         if message.number > MAX_NUMBER:
@@ -198,7 +198,7 @@ class CourierStream:
         elif (violations := invalid_status(message)) is not None:
             self._connection.refuse(message.number, violations)
         else:
-            await self._connection.handle(message, data)
+            await self._connection.handle(message)
 
     async def _charge(self, cost: int) -> None:
         """Charge a message as ``cost`` calls. Wait if the caller's rate limit is used up.

@@ -36,8 +36,7 @@ class AnonymousCalls:
         self._limits.charge_request(_address_of(context), 1 + len(data) // BYTES_PER_CALL)
         if len(data) > LARGEST_MESSAGE:
             raise InvalidRequest(TOO_LARGE)
-        request, _ = read_binary(message_class, data)
-        return request
+        return read_binary(message_class, data)
 
     @asynccontextmanager
     async def call(self, context: Context) -> AsyncIterator[None]:

@@ -24,8 +24,8 @@ LONGEST_WAIT_S = 30.0
 # Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
 # all streams of a market try at the same time.
 FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 2.0
-# Either (message, its bytes), or (message number, status) for a message that the edge has refused.
-Sent = tuple[pb.ConnectRequest, bytes] | tuple[int, status_pb2.Status]
+# A message of the app, or the refusal of one that the edge has not accepted.
+Sent = pb.ConnectRequest | pb.Refusal
 
 
 class ResumedConnection:
@@ -49,16 +49,16 @@ class ResumedConnection:
     async def welcome(self) -> None:
         await self._connection.welcome()
 
-    async def handle(self, message: pb.ConnectRequest, body: bytes) -> None:
+    async def handle(self, message: pb.ConnectRequest) -> None:
         while len(self._sent) >= MAX_UNACKNOWLEDGED:
             self._acknowledged = asyncio.Event()
             await self._acknowledged.wait()
-        self._sent.append((message, body))
+        self._sent.append(message)
         if self._resuming is None:
-            await self._connection.handle(message, body)
+            await self._connection.handle(message)
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
-        self._sent.append((number, status))
+        self._sent.append(pb.Refusal(number=number, status=status))
         if self._resuming is None:
             self._connection.refuse(number, status)
 
@@ -123,16 +123,15 @@ class ResumedConnection:
         hello = copied(self._call.request)
         hello.resume_token, hello.last_received = self._token, self._last_received
         hello.ClearField("client_time")  # it is the time of the first hello
-        body = pb.ConnectRequest(hello=hello).SerializeToString()
-        return replace(self._call, request=hello, body=body)
+        return replace(self._call, request=hello)
 
     async def _send_again(self) -> None:
         """Send what the last worker has not acknowledged."""
-        for content, detail in tuple(self._sent):
-            if isinstance(content, int):
-                self._connection.refuse(content, detail)
+        for sent in tuple(self._sent):
+            if isinstance(sent, pb.Refusal):
+                self._connection.refuse(sent.number, sent.status)
             else:
-                await self._connection.handle(content, detail)
+                await self._connection.handle(sent)
         if self._finished:
             self._connection.finish()
 
@@ -145,12 +144,7 @@ class ResumedConnection:
 
     def _forget(self, number: int) -> None:
         """Forget the messages that an acknowledgement covers."""
-        covered = next((at for at, sent in enumerate(self._sent) if _number_of(sent) > number), len(self._sent))
+        covered = next((at for at, sent in enumerate(self._sent) if sent.number > number), len(self._sent))
         del self._sent[:covered]
         if self._acknowledged is not None:
             self._acknowledged.set()
-
-
-def _number_of(sent: Sent) -> int:
-    content = sent[0]
-    return content if isinstance(content, int) else content.number

@@ -59,7 +59,7 @@ class Addresses:
     async def locate(self, call: Call[Any]) -> None:
         """Replace each address in a request by its position. Raises UnclearAddress, and the errors of ``search``.
 
-        A repeated call needs no positions: the market knows it by the bytes that the caller sent.
+        A repeated call needs no positions: the market knows it by the digest of the request that the caller sent.
         """
         places = [(path, place) for path, place in contained_at(call.request, types_pb.Place) if place.address]
         if not places or await self._is_repeated(call):

@@ -149,7 +149,7 @@ class Connection:
         )
         return welcome, message
 
-    async def handle(self, message: pb.ConnectRequest, body: bytes) -> None:
+    async def handle(self, message: pb.ConnectRequest) -> None:
         """Carry out a message, or refuse it. Acknowledge a repeated message without carrying it out again.
 
         Raises MarketUnavailable if the market cannot carry out commands now. The stream then ends, and the app sends
@@ -162,7 +162,7 @@ class Connection:
             self._session.handled.add(message.number)
             self._acknowledge_after_drain()
         else:
-            if await self._carry_out(message, body):
+            if await self._carry_out(message):
                 self._session.handled.add(message.number)
             self._acknowledge()
 
@@ -183,13 +183,13 @@ class Connection:
         if self._session.detach(self._stream):
             self._served.positions.record_contact(self._courier_id)
 
-    async def _carry_out(self, message: pb.ConnectRequest, body: bytes) -> bool:
+    async def _carry_out(self, message: pb.ConnectRequest) -> bool:
         """Submit a message as a command, and send a refusal if the market refuses it.
 
         Return False if the message may succeed later. If its refusal is lost, the app then sends it again.
         """
         received_us = self._served.clock.now()
-        identity = identity_on_stream(self._call, self._session.session_id, message.number, message, body)
+        identity = identity_on_stream(self._call, self._session.session_id, message.number, message)
         command = StreamMessage(identity, self._courier_id, message, self._served.positions).command()
         try:
             await self._served.submit(command, lambda _market: None)

@@ -33,7 +33,7 @@ async def offer_stream(
         courier_id=request.courier_id, resume_token=request.resume_token, last_received=request.last_received
     )
     messages = _Messages()
-    connection = connect(Call(call.method, call.caller, hello, call.body), messages)
+    connection = connect(Call(call.method, call.caller, hello), messages)
     try:
         await connection.welcome()
         while (message := await messages.next()) is not None:

@@ -129,4 +129,4 @@ class MarketPictures:
         return await offer_without_people(self._served, decision_id)
 
     async def record_access(self, page: str, caller: Caller) -> None:
-        await record_accesses(self._served, Call(page, caller, Empty(), b""))
+        await record_accesses(self._served, Call(page, caller, Empty()))

@@ -17,7 +17,7 @@ OLU = Caller("operator", "olu")
 
 
 def call(method: str, caller: Caller, request: object = None) -> Call:
-    return Call(method, caller, request or Empty(), b"")
+    return Call(method, caller, request or Empty())
 
 
 def test_an_answer_about_the_person_whom_the_request_names_is_an_access_to_their_data() -> None:

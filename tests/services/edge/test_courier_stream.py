@@ -19,6 +19,7 @@ from services.calls.worker import Outbox
 from services.edge.admit import AdmissionControl
 from services.edge.grpc.courier_stream import MAX_NUMBER, MAX_OUTBOX, CourierStream
 from services.edge.limits.limits import Limits, Quotas
+from tests.support.raw_calls import padded
 from tests.support.stream import go_online
 
 BO = Caller("courier", "bo")
@@ -70,8 +71,8 @@ class Worker:
         if isinstance(self._ends, TakenOver):
             self._outbox.end(self._ends)
 
-    async def handle(self, message: pb.ConnectRequest, body: bytes) -> None:
-        self.handled.append((message.number, body))
+    async def handle(self, message: pb.ConnectRequest) -> None:
+        self.handled.append((message.number, message.SerializeToString()))
 
     def refuse(self, number: int, _status: status_pb2.Status) -> None:
         self.refused.append(number)
@@ -91,7 +92,18 @@ async def run(app: App, worker: Any, limits: Limits | None = None, **quotas: int
     await CourierStream(METHOD_TABLE["CourierService/Connect"], BO, worker, admission, context).run()
 
 
-async def test_the_worker_gets_each_valid_message_with_the_bytes_that_arrived() -> None:
+async def test_the_worker_gets_no_byte_of_a_message_that_the_contract_does_not_have() -> None:
+    messages = [
+        pb.ConnectRequest(number=1, go_online=go_online((1.0, 1.0))),
+        pb.ConnectRequest(number=2, locations=pb.LocationBatch(latitudes=[1.0], longitudes=[1.0])),
+        pb.ConnectRequest(number=3, go_offline=pb.GoOffline(reason="late")),
+    ]
+    worker = Worker()
+    await run(App(*(padded(message) for message in (HELLO, *messages))), worker)
+    assert worker.handled == [(message.number, message.SerializeToString()) for message in messages]
+
+
+async def test_the_worker_gets_each_valid_message() -> None:
     online = pb.ConnectRequest(number=1, go_online=go_online((1.0, 1.0))).SerializeToString()
     batch = pb.ConnectRequest(number=2, locations=pb.LocationBatch(latitudes=[1.0], longitudes=[1.0]))
     app, worker = App(HELLO.SerializeToString(), online, batch.SerializeToString()), Worker()

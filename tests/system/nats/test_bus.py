@@ -52,7 +52,7 @@ async def ends(request: pytest.FixtureRequest) -> AsyncIterator[Ends]:
 
 def watch(job_id: str) -> Call[Any]:
     request = job_pb.WatchJobRequest(job_id=job_id)
-    return Call("JobService/WatchJob", ANNA, request, request.SerializeToString())
+    return Call("JobService/WatchJob", ANNA, request)
 
 
 def get(job_id: str) -> Call[Any]:
@@ -61,7 +61,6 @@ def get(job_id: str) -> Call[Any]:
         "JobService/GetJob",
         ANNA,
         request,
-        request.SerializeToString(),
         seconds_left=9.0,
         traceparent="00-ab",
         language="fr",
@@ -94,7 +93,7 @@ async def test_a_call_reaches_the_worker_with_its_caller_deadline_trace_and_lang
     assert await ends.edge.request(market, get("7")) == b"anna asks for 7"
     (call,) = echo.calls
     assert (call.caller, call.method, call.traceparent) == (ANNA, "JobService/GetJob", "00-ab")
-    assert (call.seconds_left, call.body, call.language) == (9.0, get("7").body, "fr")
+    assert (call.seconds_left, call.request, call.language) == (9.0, get("7").request, "fr")
 
 
 async def test_many_calls_at_once_get_each_their_own_answer(ends: Ends, market: str) -> None:
@@ -157,12 +156,11 @@ async def test_a_worker_does_not_run_ahead_of_a_slow_reader(ends: Ends, market: 
 
 async def test_a_couriers_stream_passes_messages_both_ways(ends: Ends, market: str, echo: Echo) -> None:
     app, hello = App(), courier_pb.Hello(courier_id="bo")
-    body = courier_pb.ConnectRequest(hello=hello).SerializeToString()
-    connection = ends.edge.connect(market, Call("CourierService/Connect", BO, hello, body), app)
+    connection = ends.edge.connect(market, Call("CourierService/Connect", BO, hello), app)
     await connection.welcome()
     for number in (1, 2):
         message = courier_pb.ConnectRequest(number=number, go_offline=courier_pb.GoOffline())
-        await connection.handle(message, message.SerializeToString())
+        await connection.handle(message)
     connection.refuse(3, errors.invalid([("number", "wrong")]))
     connection.finish()
     received = [await app.received.get() for _ in range(5)]

@@ -48,7 +48,7 @@ async def test_an_edge_repeats_its_calls_after_another_process_has_used_its_name
         await worker.serve(MarketEntry(market_id, "of-named-twice", 1), MarketService(Silent(), Pages()))
         await known
         request = job_pb.WatchJobRequest(job_id="7")
-        call = Call("JobService/WatchJob", Caller(CLIENT, "anna"), request, request.SerializeToString())
+        call = Call("JobService/WatchJob", Caller(CLIENT, "anna"), request)
         stream = edge.stream(market_id, call)
         assert await anext(stream) == b"7"
         async with joined(settings["edge"], "named-twice", "edge") as second:

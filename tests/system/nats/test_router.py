@@ -28,7 +28,7 @@ ANNA, REQUEST = Caller(CLIENT, "anna"), job_pb.GetJobRequest(job_id="7")
 
 
 def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:
-    return Call("JobService/GetJob", ANNA, REQUEST, REQUEST.SerializeToString(), seconds_left, market=market_id)
+    return Call("JobService/GetJob", ANNA, REQUEST, seconds_left, market=market_id)
 
 
 async def serve(worker: NatsBus, market_id: str) -> None:

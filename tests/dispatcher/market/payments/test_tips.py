@@ -45,7 +45,7 @@ async def serve_one(host: MarketHost) -> None:
 
 async def tip(pay: PayService, number: int) -> pb.AddTipResponse:
     request = pb.AddTipRequest(request_id=str(number), client_id="ann", job_id="job", minor_units=AMOUNTS[number])
-    return await pay.add_tip(Call("PayService/AddTip", Caller("client", "ann"), request, request.SerializeToString()))
+    return await pay.add_tip(Call("PayService/AddTip", Caller("client", "ann"), request))
 
 
 async def test_a_repeated_tip_returns_the_first_response_also_after_a_restart(pool) -> None:

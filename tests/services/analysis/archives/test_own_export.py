@@ -72,7 +72,7 @@ async def answers_of(pool: asyncpg.Pool, log: list[events_pb.Event]) -> list[Ans
         service, answers = TransparencyService(host.served, host.readings, None, None), []
         for courier_id in list(host.measures.records.couriers):
             request = pb.GetMyMeasuresRequest(courier_id=courier_id)
-            measures = await service.get_my_measures(Call("", Caller("courier", courier_id), request, b""))
+            measures = await service.get_my_measures(Call("", Caller("courier", courier_id), request))
             archive = b"".join([part async for part in export(host.served, host.readings, courier_id)])
             reading = host.readings.latest()
             of_market = {"take_rate": take_rate(reading), "lockouts": lockouts(reading)}

@@ -36,7 +36,7 @@ TOKEN = bytes(TOKEN_BYTES)
 
 
 def call(request: Message, market: str = "") -> Call[Any]:
-    return Call("Service/Method", Caller(CLIENT, "anna"), request, b"", market=market)
+    return Call("Service/Method", Caller(CLIENT, "anna"), request, market=market)
 
 
 def quote(latitude: float, longitude: float) -> job_pb.QuoteJobRequest:

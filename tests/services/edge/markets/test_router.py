@@ -29,7 +29,7 @@ ANNA, REQUEST = Caller(CLIENT, "anna"), job_pb.GetJobRequest(job_id="7")
 
 
 def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:
-    return Call("JobService/GetJob", ANNA, REQUEST, REQUEST.SerializeToString(), seconds_left, market=market_id)
+    return Call("JobService/GetJob", ANNA, REQUEST, seconds_left, market=market_id)
 
 
 @pytest.mark.parametrize("method", ["JobService/GetJob", "TransparencyService/ExplainWait"])

@@ -1,4 +1,4 @@
-"""A repeated request is recognised by its bytes, without the clock reading of the device."""
+"""A repeated request is recognised by its content, without the clock reading of the device."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from tests.support.stream import go_online, place_request
 
 def test_the_identity_of_a_call_is_its_caller_method_and_request_id_with_a_digest() -> None:
     request = place_request("ann", (1.0, 1.0))
-    call = Call("JobService/PlaceJob", Caller("client", "ann"), request, request.SerializeToString())
+    call = Call("JobService/PlaceJob", Caller("client", "ann"), request)
     identity = identity_of(call)
     assert (identity.role, identity.caller_id, identity.method) == ("client", "ann", "JobService/PlaceJob")
     assert identity.name == (request.request_id,)
     request.spec.pickup.label = "the back door"
-    other = Call(call.method, call.caller, request, request.SerializeToString())
+    other = Call(call.method, call.caller, request)
     assert identity_of(other).digest != identity.digest
 
 
@@ -34,7 +34,7 @@ def test_another_clock_reading_does_not_make_another_request() -> None:
             courier_pb.GoOnlineRequest(request_id="r", courier_id="bo", online=online),
             courier_pb.ConnectRequest(number=1, go_online=online),
         )
-        return sum(digest(message, message.SerializeToString()) for message in messages)
+        return sum(digest(message) for message in messages)
 
     assert digest_at(1_700_000_000) == digest_at(1_700_000_060)
 

@@ -34,7 +34,7 @@ def list_of(market: BrokenMarket) -> Callable[[], Any]:
     async def items() -> dict[str, pb.AttentionItem]:
         request = pb.ListAttentionRequest()
         answer = await service.list_attention(
-            Call("OversightService/ListAttention", Caller("operator", "olu"), request, b"")
+            Call("OversightService/ListAttention", Caller("operator", "olu"), request)
         )
         return {pb.AttentionKind.Name(item.kind).removeprefix("ATTENTION_KIND_"): item for item in answer.items}
 

@@ -38,21 +38,21 @@ class Desk:
         request = pb.OperationsServiceListJobsRequest(
             filter=pb.JobFilter(**conditions), page_size=size, page_token=token
         )
-        return await self._service.list_jobs(Call("OperationsService/ListJobs", OLU, request, b""))
+        return await self._service.list_jobs(Call("OperationsService/ListJobs", OLU, request))
 
     async def jobs(self, **conditions: Any) -> list[str]:
         return [job.job_id for job in (await self.page(**conditions)).jobs]
 
     async def couriers_page(self, token: str = "", size: int = 0, **conditions: Any) -> Any:
         request = pb.ListCouriersRequest(filter=pb.CourierFilter(**conditions), page_size=size, page_token=token)
-        return await self._service.list_couriers(Call("OperationsService/ListCouriers", OLU, request, b""))
+        return await self._service.list_couriers(Call("OperationsService/ListCouriers", OLU, request))
 
     async def couriers(self, **conditions: Any) -> list[str]:
         return [one.courier.courier_id for one in (await self.couriers_page(**conditions)).couriers]
 
     async def history(self, **subject: str) -> list[pb.TimelineEntry]:
         request = pb.GetTimelineRequest(**subject)
-        answer = await self._service.get_timeline(Call("OperationsService/GetTimeline", OLU, request, b""))
+        answer = await self._service.get_timeline(Call("OperationsService/GetTimeline", OLU, request))
         return list(answer.entries)
 
     async def cancel(self, job_id: str, reason: str = "") -> None:

@@ -29,11 +29,11 @@ def lists(market: BrokenMarket) -> tuple[ListPage, ListPage]:
 
     async def reviews(token: str) -> pb.ListReviewsResponse:
         request = pb.ListReviewsRequest(page_size=1, page_token=token)
-        return await service.list_reviews(Call("OversightService/ListReviews", olu, request, b""))
+        return await service.list_reviews(Call("OversightService/ListReviews", olu, request))
 
     async def attention(token: str) -> pb.ListAttentionResponse:
         request = pb.ListAttentionRequest(page_size=1, page_token=token)
-        return await service.list_attention(Call("OversightService/ListAttention", olu, request, b""))
+        return await service.list_attention(Call("OversightService/ListAttention", olu, request))
 
     return reviews, attention
 
