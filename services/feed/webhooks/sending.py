@@ -29,6 +29,10 @@ from services.feed.webhooks.subscriptions import Subscription
 
 # IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
 TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
+# The only IPv6 addresses that are assigned to hosts on the internet (RFC 4291).
+GLOBAL_UNICAST = ipaddress.IPv6Network("2000::/3")
+# Special purposes that some versions of Python count as global: protocols such as Teredo, 6to4, and documentation.
+SPECIAL = tuple(map(ipaddress.ip_network, ("192.0.0.0/24", "192.88.99.0/24", "2001::/23", "2002::/16", "3fff::/20")))
 
 
 class PrivateAddress(OSError):
@@ -36,12 +40,17 @@ class PrivateAddress(OSError):
 
 
 def is_public(address: str) -> bool:
-    """Return whether an IP address can be reached from the whole internet."""
-    ip = ipaddress.ip_address(address.partition("%")[0])
+    """Return whether a text is the standard form of a global unicast address, or of its translation by NAT64."""
+    try:
+        ip = ipaddress.ip_address(address)
+    except ValueError:  # the system reads 2130706433 and 0177.1 as addresses too
+        return False
     if isinstance(ip, ipaddress.IPv6Address):
-        translated = ipaddress.IPv4Address(int(ip) & 0xFFFFFFFF) if ip in TRANSLATED else None
-        ip = translated or ip.ipv4_mapped or ip.sixtofour or ip
-    return ip.is_global and not ip.is_multicast
+        if ip in TRANSLATED:
+            ip = ipaddress.IPv4Address(ip.packed[-4:])
+        elif ip.scope_id or ip not in GLOBAL_UNICAST:
+            return False
+    return ip.is_global and not ip.is_multicast and not any(ip in network for network in SPECIAL)
 
 
 async def private_address_of(host: str) -> str:

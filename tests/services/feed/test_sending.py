@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
+from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
 from services.feed.webhooks import sending
-from services.feed.webhooks.sending import EndpointResponse, Sender
+from services.feed.webhooks.sending import EndpointResponse, Sender, is_public
 from services.feed.webhooks.subscriptions import Subscription
 
 EMPTY = b"Content-Length: 0\r\n\r\n"
@@ -75,3 +77,45 @@ async def test_a_redirect_is_not_followed() -> None:
 )
 async def test_path_and_query_go_out_as_written(written: str, sent: str) -> None:
     assert (await exchange(b"HTTP/1.1 204 OK\r\n\r\n", written))[1] == sent
+
+
+PRIVATE = (
+    *("0.0.0.0", "10.1.2.3", "100.64.0.1", "127.0.0.1", "169.254.169.254", "172.16.0.1", "192.0.0.192"),
+    *("192.88.99.1", "192.168.1.1", "198.18.0.1", "224.0.0.1", "240.0.0.1", "255.255.255.255"),
+)
+PRIVATE_V6 = (
+    "::",
+    "::1",
+    "100::1",
+    "2001:db8::1",
+    "3fff::1",
+    "5f00::1",
+    "fd00::1",
+    "fe80::1%251",
+    "fec0::1",
+    "ff0e::1",
+)
+
+
+def hosts_for(address: str) -> Iterator[str]:
+    """Yield the ways in which a URL can name an IPv4 address."""
+    ip = IPv4Address(address)
+    number, (first, *_) = int(ip), ip.packed
+    yield from (address, str(number), f"{number:#x}", f"0{number:o}", f"{first}.{number & 0xFFFFFF}")
+    yield from (".".join(form.format(part) for part in ip.packed) for form in ("0{:o}", "{:#x}"))
+    yield from (f"[{prefix}{address}]" for prefix in ("::", "::ffff:", "::ffff:0:", "64:ff9b::", "64:ff9b:1::"))
+    six_to_four, teredo = 0x2002 << 112 | number << 80, 0x2001 << 112 | 0x5DB8D70E << 64 | number ^ 0xFFFFFFFF
+    yield from (f"[{IPv6Address(one)}]" for one in (six_to_four, teredo))
+
+
+async def test_a_private_address_is_refused_in_every_spelling() -> None:
+    hosts = [*(host for address in PRIVATE for host in hosts_for(address)), *(f"[{one}]" for one in PRIVATE_V6)]
+    async with Sender(allow_private=False, limit_s=600) as sender:
+        for host in hosts:
+            response = await sender.send(Subscription("id", f"http://{host}:9/", "whsec_c2VjcmV0"), "1", b"{}")
+            assert "private network" in response.reason or response.reason.startswith("InvalidUrl"), host
+
+
+@pytest.mark.parametrize("address", ["93.184.215.14", "2606:4700::1111", "2001:4860::8888", "64:ff9b::5db8:d70e"])
+def test_an_address_on_the_internet_is_public(address: str) -> None:
+    assert is_public(address)

@@ -13,7 +13,7 @@ import pytest
 from nats.aio.client import Client
 
 from gig.v1 import events_pb2 as events_pb
-from services.feed.webhooks.sending import Retries, Sender, is_public
+from services.feed.webhooks.sending import Retries, Sender
 from services.feed.webhooks.subscriptions import Subscription
 from services.feed.webhooks.undelivered import dead_letters
 from tests.system.feed.feeding import QUICK, delivering, feeding, new_market, stored, subscribed
@@ -169,22 +169,3 @@ def test_waits_grow_and_respect_what_the_endpoint_asks_for() -> None:
         assert longest_s / 2 <= retries.wait_s(failed) <= longest_s
     assert retries.wait_s(1, asked_s=50.0) == 50.0
     assert retries.wait_s(1, asked_s=10_000.0) == 100.0
-
-
-@pytest.mark.parametrize(
-    "address",
-    [
-        "127.0.0.1",
-        "10.1.2.3",
-        "169.254.169.254",
-        "::1",
-        "fe80::1%eth0",
-        "::ffff:10.0.0.1",
-        "2002:a00:1::",
-        "64:ff9b::a00:1",
-        "224.0.0.1",
-    ],
-)
-def test_private_addresses_are_known_in_all_their_forms(address: str) -> None:
-    assert not is_public(address)
-    assert is_public("93.184.215.14")
