@@ -174,19 +174,30 @@ class Feed:
 
     async def run(self) -> None:
         """Publish events until the task is cancelled."""
+        for market_id in sorted(self._only - (await self._ends_of_logs()).keys()):
+            log.warning("The database has no market %s yet. Check the id, or start the market", market_id)
         async with asyncio.TaskGroup() as group:
             while True:
-                try:
-                    known = await ends_of_logs(self._pool)
-                except DATABASE_ERRORS as error:
-                    log.warning("The database does not respond (%s). Trying again", redact_error(error))
-                    await asyncio.sleep(RETRY_AFTER_S)
-                    continue
+                known = await self._ends_of_logs()
                 self._checked_s = time.monotonic()
                 for market_id, (epoch, length) in known.items():
                     if not self._only or market_id in self._only:
                         self._follow(group, market_id, epoch, length)
                 await asyncio.sleep(CHECK_EVERY_S)
+
+    async def _ends_of_logs(self) -> dict[str, tuple[int, int]]:
+        """Return the ends of all logs. Wait until the database responds and has its tables."""
+        waits = False
+        while True:
+            try:
+                return await ends_of_logs(self._pool)
+            except (asyncpg.UndefinedTableError, asyncpg.UndefinedColumnError):
+                if not waits:
+                    log.info("Waiting for the first worker of this version, which prepares the database")
+                waits = True
+            except DATABASE_ERRORS as error:
+                log.warning("The database does not respond (%s). Trying again", redact_error(error))
+            await asyncio.sleep(RETRY_AFTER_S)
 
     def _follow(self, group: asyncio.TaskGroup, market_id: str, epoch: int, length: int) -> None:
         """Publish a market's new events, unless that is in progress."""

@@ -12,7 +12,7 @@ from typing import Any
 from nats.aio.client import Client
 
 from dispatcher.log.connecting import Connector
-from dispatcher.log.store import COMMAND_LIMIT_S, ends_of_logs
+from dispatcher.log.store import COMMAND_LIMIT_S
 from services.cluster.bus.nats_bus import announced
 from services.feed import streams
 from services.feed.checkpoints import Checkpoints
@@ -51,8 +51,6 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
             min_size=1, max_size=DATABASE_CONNECTIONS, command_timeout=COMMAND_LIMIT_S
         )
         try:
-            for market_id in sorted({*markets} - (await ends_of_logs(pool)).keys()):
-                log.warning("The database has no market %s yet. Check the id, or start the market", market_id)
             feed = Feed(pool, target, FeedMetrics(registry), markets)
             async with (
                 status_page(settings.http_address, registry, lambda: feed.ready) as port,

@@ -16,12 +16,23 @@ GIG = str(Path(sys.executable).with_name("gig"))
 
 
 class GigProcess:
-    """``port``: the one for metrics and health checks. ``early_log``: the log until this port was open."""
+    """``port``: the one for metrics and health checks."""
 
-    def __init__(self, process: asyncio.subprocess.Process, port: int, early_log: str) -> None:
-        self._process, self.port, self.early_log = process, port, early_log
-        assert process.stderr is not None
-        self._reading = asyncio.create_task(process.stderr.read())
+    def __init__(self, process: asyncio.subprocess.Process, port: int) -> None:
+        self._process, self.port = process, port
+        self._lines: asyncio.Queue[str] = asyncio.Queue()
+        self._reading = asyncio.create_task(self._read())
+
+    async def _read(self) -> None:
+        assert self._process.stderr is not None
+        async for line in self._process.stderr:
+            self._lines.put_nowait(line.decode())
+        self._lines.put_nowait("")
+
+    async def logged(self, text: str) -> None:
+        """Wait for a line of the log that contains a text."""
+        while text not in (line := await self._lines.get()):
+            assert line, "the command has ended"
 
     async def end(self, *, kill: bool) -> int:
         """End the process, and return its exit code. ``kill``: whether to end it at once, as a crash does."""
@@ -44,7 +55,7 @@ async def gig(*arguments: str) -> AsyncIterator[GigProcess]:
     while not (found := re.search(r"on port ([0-9]+)", line := (await process.stderr.readline()).decode())):
         lines.append(line)
         assert line, f"the command has ended: {''.join(lines)}"
-    running = GigProcess(process, int(found[1]), "".join(lines))
+    running = GigProcess(process, int(found[1]))
     try:
         yield running
     finally:

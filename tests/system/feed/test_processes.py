@@ -9,6 +9,7 @@ import aiohttp
 import asyncpg
 from nats.aio.client import Client
 
+from dispatcher.log.store import open_pool
 from gig.v1 import events_pb2 as events_pb
 from services.feed.messages import sequence_of
 from services.feed.webhooks.subscriptions import Subscriptions
@@ -17,6 +18,7 @@ from services.local.postgres import EmbeddedPostgres
 from tests.system.feed.feeding import new_market, published, stored
 from tests.system.feed.gig_process import GIG, gig
 from tests.system.feed.receiving import receiving
+from tests.system.in_process import new_database
 
 Log = list[events_pb.Event]
 
@@ -81,9 +83,19 @@ async def test_tail_prints_events_as_short_lines(
         assert re.fullmatch(rf"{re.escape(market)} {sequence} \S+Z job_placed job \S+\n", line)
 
 
-async def test_the_feed_warns_of_a_market_that_the_database_does_not_have(
-    nats: LocalNats, postgres: EmbeddedPostgres
+async def test_the_feed_waits_for_the_first_worker_and_warns_of_a_market_that_the_database_does_not_have(
+    client: Client, nats: LocalNats, postgres: EmbeddedPostgres, busy_log: Log
 ) -> None:
-    command = ("feed", "run", "--nats", nats.urls("feed"), "--database-url", postgres.dsn, "--market", "pariss")
-    async with gig(*command) as process:
-        assert "The database has no market pariss yet" in process.early_log
+    market, url = new_market(), await new_database(postgres)
+    command = ("feed", "run", "--nats", nats.urls("feed"), "--database-url", url)
+    async with (
+        gig(*command, "--market", market, "--market", "pariss") as process,
+        aiohttp.ClientSession(f"http://127.0.0.1:{process.port}") as http,
+    ):
+        await process.logged("Waiting for the first worker")
+        async with http.get("/readyz") as ready, http.get("/healthz") as healthy:
+            assert (ready.status, healthy.status) == (503, 200)
+        async with await open_pool(url) as pool:
+            await stored(pool, market, busy_log[:30])
+        await process.logged("The database has no market pariss yet")
+        await published(client, market, 30)
