@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import secrets
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
@@ -220,7 +221,9 @@ class EdgeSide:
         )
         # Unary calls in progress.
         self._requests = 0
-        self._numbers = itertools.count(1)
+        # Each process counts from a random number, so that a late frame of an earlier process with the same name
+        # matches no call of this one.
+        self._numbers = itertools.count(secrets.randbits(63))
         self._open: dict[int, Outgoing] = {}
         self.metrics = BusMetrics(traffic, self._open.__len__, lambda: self._sender.waiting)
         # The same calls by market, because thousands of streams can be open when one market moves.
@@ -329,7 +332,11 @@ class EdgeSide:
         for frame in received.frames:
             outgoing = self._open.get(frame.number)
             if outgoing is None or _is_stale(outgoing, received.worker_id, frame):
-                continue  # the caller has given up, or the market's present worker will respond
+                # Nobody waits for this worker. End its stream, which an earlier edge with this name may have begun.
+                if frame.kind == pb.WORKER_FRAME_KIND_ANSWER and frame.order:
+                    cancel = pb.EdgeFrame(number=frame.number, kind=pb.EDGE_FRAME_KIND_CANCEL)
+                    self._sender.add(subjects.worker(received.worker_id), cancel)
+                continue
             outgoing.worker_id = received.worker_id
             if outgoing.receive(frame):
                 self._forget(frame.number)

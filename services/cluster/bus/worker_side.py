@@ -265,7 +265,7 @@ class WorkerSide:
         presence = pb.Presence.FromString(message.data)
         before = self.edges.add(presence)
         if before is not None and before.start_time != presence.start_time:
-            self._end_calls(presence.process_id)  # the edge has restarted, and counts its calls from 1 again
+            self._end_calls(presence.process_id)  # the edge has restarted
 
     async def _receive(self, market_id: str, service: MarketService, message: Msg) -> None:
         received = pb.EdgeFrames.FromString(message.data)

@@ -14,10 +14,13 @@ from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry, MarketService
 from services.calls.call import Call
 from services.calls.caller import CLIENT, Caller
+from services.cluster.bus import subjects
 from services.cluster.bus.nats_bus import joined
+from services.edge.markets.router import Router
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import NatsError
+from services.runtime.tasks import end_tasks
 from tests.support.echo import Echo, Pages
 
 
@@ -56,3 +59,26 @@ async def test_an_edge_repeats_its_calls_after_another_process_has_used_its_name
                 await anext(stream)
             with pytest.raises(NatsError, match="another edge has the name 'named-twice'"):
                 await second.lost
+
+
+async def test_late_frames_of_an_edge_reach_no_caller_of_its_successor_and_their_streams_end(nats: LocalNats) -> None:
+    settings = {role: ClusterSettings(nats=nats.urls(role)) for role in ("edge", "worker")}
+    market_id, echo = uuid4().hex, Echo()
+    calls: asyncio.Queue[bytes] = asyncio.Queue()
+    watch = Call("JobService/WatchJob", Caller(CLIENT, "anna"), job_pb.WatchJobRequest(job_id="100000"))
+    get = Call("JobService/GetJob", Caller(CLIENT, "eve"), job_pb.GetJobRequest(job_id="7"), market=market_id)
+
+    async with joined(settings["worker"], "of-restarted", "worker") as worker:
+        held = await worker.subscribe(subjects.calls(market_id), lambda _subject, data: calls.put_nowait(data))
+        async with joined(settings["edge"], "restarted", "edge") as earlier:
+            waiting = asyncio.ensure_future(anext(earlier.stream(market_id, watch)))
+            late = await calls.get()
+            await end_tasks([waiting])
+        await held.close()
+        async with joined(settings["edge"], "restarted", "edge") as edge:
+            known = asyncio.create_task(edge.wait_for_worker(market_id, 30.0))
+            await worker.serve(MarketEntry(market_id, "of-restarted", 1), MarketService(echo, Pages()))
+            await known
+            await edge.publish(subjects.calls(market_id), late)
+            assert await Router(edge).respond(get) == b"eve asks for 7"
+            await echo.stream_closed.wait()
