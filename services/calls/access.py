@@ -105,5 +105,8 @@ PAGES: Mapping[str, Rule] = {
     ),
     "me/feed": anybody("that something about the caller has changed", *ROLES, about=About.NOBODY),
     "session": anybody("the caller's own role and id", *ROLES, about=About.NOBODY),
+    "session/start": anybody("a redirect to the identity provider", *ROLES, about=About.NOBODY),
+    "session/callback": anybody("the caller's own tokens", *ROLES, about=About.NOBODY),
+    "session/renew": anybody("the caller's own tokens", *ROLES, about=About.NOBODY),
     "session/codes": anybody("a code that signs in as the caller", *ROLES, about=About.NOBODY),
 }

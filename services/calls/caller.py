@@ -15,6 +15,8 @@ CLIENT, COURIER, VENDOR, REVIEWER, OPERATOR, RESEARCHER = ROLES
 PRECEDENCE = (OPERATOR, REVIEWER, RESEARCHER, VENDOR, COURIER, CLIENT)
 # The pattern of ids of people in the contract. Always use it with fullmatch: `$` would accept a trailing newline.
 PERSON_ID = re.compile(r"[A-Za-z0-9._:@-]{1,128}")
+# Stands for the caller's own id in a request. It is not a valid id itself.
+ME = "(me)"
 # The header or metadata that holds the token (RFC 6750).
 AUTHORIZATION = "authorization"
 # The header or metadata that names the market of a call.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -102,6 +103,8 @@ class RunningServer:
     @contextmanager
     def client(self, role: str, person_id: str) -> Iterator[OperatorClient]:
         """Yield a client of the server. A failed call ends the command."""
+        # A token says who calls.
+        person_id = person_id or ("" if self.token else getpass.getuser())
         token = self.token or issuer_of(None, self.settings).token(role, person_id, CALL_LIMIT_S)
         # Do not retry, so that the command fails at once if no server responds.
         retries = Retries(limit_s=CALL_LIMIT_S, codes=frozenset())

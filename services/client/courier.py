@@ -63,7 +63,7 @@ class AsyncCourierClient(AsyncPerson):
         clock: Callable[[], float] = time.time,
     ) -> None:
         super().__init__(server, courier_id, token)
-        self._shift = CourierSession(self._connection, courier_id, outbox, batching, clock)
+        self._shift = CourierSession(self._connection, self._person_id, outbox, batching, clock)
         self._clock = clock
 
     @property

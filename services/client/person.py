@@ -28,13 +28,19 @@ from services.client.messages import (
 )
 from services.client.server import Server, Token
 
+# The server reads this as the id of the caller.
+ME = "(me)"
+
 
 class AsyncClient:
-    """The calls of one person. ``server``: its address, host:port, or a ``Server`` with more settings."""
+    """The calls of one person. ``server``: its address, host:port, or a ``Server`` with more settings.
+
+    ``person_id``: the person's id, or the subject of the token. An empty one stands for whomever the token names.
+    """
 
     def __init__(self, server: str | Server, person_id: str, token: Token) -> None:
         self._server = Server(server) if isinstance(server, str) else server
-        self._person_id = person_id
+        self._person_id = person_id or ME
         self._connection = Connection(self._server, token)
 
     async def policy(self) -> oversight_pb.GetPolicyResponse:

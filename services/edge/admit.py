@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -21,9 +22,10 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.types_pb2 import Place
 from services.calls import errors
 from services.calls.call import Call
-from services.calls.caller import AUTHORIZATION, MARKET, ROLE, ROLES, Caller
+from services.calls.caller import AUTHORIZATION, MARKET, ME, PERSON_ID, ROLE, ROLES, Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.methods import SEARCH_COST, Method
+from services.edge.auth.claims import id_of_subject
 from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
@@ -113,6 +115,7 @@ class AdmissionControl:
         # Charge the size before decoding, which takes time.
         limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
         request: Any = read(method.request_class, data)
+        _name_by_id(request, caller)
         _check_valid(request)
         acting = in_role_for(method, caller, origin.role, request)
         searches = _count_addresses(request)
@@ -142,6 +145,7 @@ class AdmissionControl:
         message = decode(courier_pb.ConnectRequest, data)
         if message is None or not message.HasField("hello"):
             raise InvalidField("hello", "must be the first message")
+        _name_by_id(message.hello, caller)
         _check_valid(message)
         acting = in_role_for(method, caller, origin.role, message.hello)
         return Call(method.path, acting, message.hello, market=origin.market, traceparent=origin.traceparent)
@@ -175,6 +179,21 @@ def in_role_for(method: Method, caller: Caller, chosen: str, request: Message) -
 def _not_your_role(method: Method) -> NotAllowed:
     roles = ", ".join(role for role in ROLES if role in method.access.roles)
     return NotAllowed("NOT_YOUR_ROLE", f"{method.path} requires one of these roles: {roles}", method=method.path)
+
+
+def _name_by_id(request: Any, caller: Caller) -> None:
+    """Write the caller's id where a request names the caller by ME, or by a subject that is not a valid id."""
+    for name in _id_fields(request.DESCRIPTOR):
+        value = getattr(request, name)
+        if value == ME or (value and not PERSON_ID.fullmatch(value) and id_of_subject(value) == caller.person_id):
+            setattr(request, name, caller.person_id)
+
+
+@cache
+def _id_fields(request: Any) -> tuple[str, ...]:
+    """Return the names of the fields of a type of request that may hold a person's id."""
+    names = (field.name for field in request.fields if field.type == field.TYPE_STRING)
+    return tuple(name for name in names if name.endswith("_id") and name != "request_id")
 
 
 def _count_addresses(request: Message) -> int:

@@ -25,6 +25,7 @@ from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.router import Router
 from services.edge.pages.base_map import BaseMaps, base_maps
 from services.edge.pages.live_feed import MAX_PER_PERSON, FeedLimit, FeedLimits
+from services.edge.pages.redirects import Redirects
 from services.edge.serve import CallMetrics
 from services.runtime import process
 from services.runtime.settings import Public, Settings, SettingsError, seconds_of
@@ -149,6 +150,7 @@ class Edge:
         registry.register(router.metrics)
         call_metrics = CallMetrics(registry)
         self._rpc = RpcServer(traced(router, "edge"), admission, call_metrics, options)
+        self._provider = config.tokens.provider
         http_options = HttpOptions(
             token_required=config.token_required,
             limits=config.http_limits,
@@ -157,9 +159,9 @@ class Edge:
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,
             public_url=settings.public_url,
+            redirects=self._provider and Redirects(settings, config.tokens, self._provider),
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
-        self._provider = config.tokens.provider
         self._following: asyncio.Task[None] | None = None
         self.ports: dict[str, int] = {}
 

@@ -41,7 +41,7 @@ def list_accounts(
     as_json: options.Json = False,
 ) -> None:
     """List the people who owe money or are owed money, the oldest account first."""
-    with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as client:
+    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as client:
         accounts, time_zone = list(islice(client.open_accounts(), limit)), client.time_zone()
     if as_json:
         finding.print_json("accounts", accounts)

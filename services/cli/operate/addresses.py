@@ -41,7 +41,7 @@ def search(
 ) -> None:
     """List the addresses and places that match a text, the best first."""
     focus = _position(near, "--near") if near else None
-    with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as client:
+    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as client:
         _print(client.search_addresses(text, focus, limit), as_json)
 
 
@@ -59,7 +59,7 @@ def at(
 ) -> None:
     """Show the house, place or street at a position."""
     point = _position(position, POSITION)
-    with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as client:
+    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as client:
         found = client.reverse_geocode(point)
     _print([] if found is None else [found], as_json)
 

@@ -29,7 +29,7 @@ def attention(
 ) -> None:
     """List what needs an operator's attention, the most urgent first, and what to do."""
     server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", finding.operator_id(operator)) as caller:
+    with server.client("operator", operator) as caller:
         items, time_zone = list(islice(caller.attention(), limit)), caller.time_zone()
     if as_json:
         finding.print_json("items", items)

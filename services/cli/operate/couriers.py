@@ -64,7 +64,7 @@ def list_couriers(
         text=text,
     )
     server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", finding.operator_id(operator)) as caller:
+    with server.client("operator", operator) as caller:
         time_zone = caller.time_zone()
         finding.limit_times(wanted, since, until, time_zone)
         couriers = list(islice(caller.find_couriers(wanted), limit))
@@ -99,7 +99,7 @@ def show_courier(
 ) -> None:
     """Show what happened to a courier, when, why and by whom."""
     server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", finding.operator_id(operator)) as caller:
+    with server.client("operator", operator) as caller:
         found, history = caller.courier(courier_id), caller.history_of_courier(courier_id)
         offered = [caller.job(offer.jobs[0].job_id) for offer in found.reservation_offers]
         courier, jobs = found.courier, [*found.jobs, *found.reserved_jobs, *offered]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
 import json
 from collections.abc import Iterable, Mapping
 from datetime import datetime, tzinfo
@@ -47,11 +46,6 @@ Late = Annotated[bool, typer.Option("--late", help="Only those later than promis
 LostContact = Annotated[
     bool, typer.Option("--lost-contact", help="Only where the courier's phone is silent or the position is old.")
 ]
-
-
-def operator_id(named: str) -> str:
-    """Return the id of the operator who calls."""
-    return named or getpass.getuser()
 
 
 def value_of(enum: Any, option: str, name: str) -> Any:

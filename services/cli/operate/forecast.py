@@ -56,7 +56,7 @@ def forecast(
     """Forecast the jobs of each hour for a week, and the couriers that they need for a service level."""
     server = RunningServer(target, token, tls_ca, settings)
     max_wait = None if wait is None else timedelta(minutes=wait)
-    with server.client("operator", finding.operator_id(operator)) as caller:
+    with server.client("operator", operator) as caller:
         week = caller.forecast(area, service_level_percent=service_level, max_wait=max_wait)
         time_zone = caller.time_zone()
     shown = week.areas[0] if area else week.market

@@ -77,7 +77,7 @@ def list_jobs(
         text=text,
     )
     server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", finding.operator_id(operator)) as caller:
+    with server.client("operator", operator) as caller:
         time_zone = caller.time_zone()
         finding.limit_times(wanted, since, until, time_zone)
         jobs = list(islice(caller.find_jobs(wanted), limit))
@@ -113,7 +113,7 @@ def show_job(
 ) -> None:
     """Show what happened to a job, when, why and by whom."""
     server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", finding.operator_id(operator)) as caller:
+    with server.client("operator", operator) as caller:
         job, history = caller.job(job_id), caller.history_of_job(job_id)
         if as_json:
             finding.print_json("history", islice(history, limit), job=finding.as_data(job))
@@ -371,7 +371,7 @@ def ready(
     tls_ca: options.TlsCa = None,
 ) -> None:
     """Report that the goods of a delivery are ready, or when they will be. Prices and the courier stay."""
-    with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as caller:
+    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as caller:
         time_zone = caller.time_zone()
         when = None if at is None else datetime.fromtimestamp(finding.typed_us(at, time_zone) / SECOND, time_zone)
         job = caller.report_ready(job_id, when)

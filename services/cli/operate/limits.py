@@ -41,7 +41,7 @@ def show(
     as_json: options.Json = False,
 ) -> None:
     """Show the limits of a client, and who has set each."""
-    with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as client:
+    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as client:
         status = client.client_limits(client_id)
     if as_json:
         shown = MessageToDict(status, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)

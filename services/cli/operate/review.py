@@ -66,7 +66,7 @@ def list_reviews(
     as_json: options.Json = False,
 ) -> None:
     """List the open reviews, the most urgent first."""
-    with RunningServer(target, token, tls_ca, settings).client("reviewer", finding.operator_id(reviewer)) as client:
+    with RunningServer(target, token, tls_ca, settings).client("reviewer", reviewer) as client:
         reviews, time_zone = list(islice(client.reviews(decided=decided), limit)), client.time_zone()
         currency = client.policy().policy.currency_code
     if as_json:

@@ -23,10 +23,11 @@ from services.edge.http import requests
 from services.edge.http.connections import Connections, HttpLimits, connection_of
 from services.edge.limits.limits import OpenStreams
 from services.edge.markets.router import Router
-from services.edge.pages import assets, live_markets, sign_in
+from services.edge.pages import assets, cookies, live_markets, sign_in
 from services.edge.pages.base_map import BaseMaps
 from services.edge.pages.live_feed import FeedLimits, OpenFeeds
 from services.edge.pages.live_markets import LivePages
+from services.edge.pages.redirects import CALLBACK, START, Redirects
 from services.edge.pages.sign_in import LoginCodes
 from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken, metrics_page
@@ -89,6 +90,7 @@ class HttpOptions:
 
     ``web_origins``: the sites whose browser apps may call the methods. ``certificate_required``: whether apps need a
     client certificate to call methods. The pages never need one. ``public_url``: the setting of this name.
+    ``redirects``: None without an identity provider.
     """
 
     token_required: frozenset[str]
@@ -98,6 +100,7 @@ class HttpOptions:
     certificate_required: bool
     base_maps: BaseMaps
     public_url: str = ""
+    redirects: Redirects | None = None
 
 
 class HttpServer:
@@ -153,6 +156,11 @@ class HttpServer:
                 *assets.routes(),
             ]
         )
+        if (redirects := options.redirects) is not None:
+            app[sign_in.REDIRECTS] = redirects
+            app.router.add_get(START, redirects.start)
+            app.router.add_get(CALLBACK, redirects.callback)
+            app.router.add_post("/session/renew", redirects.renew)
         _check_pages(app)
         allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json"})
         # With handler_cancellation, aiohttp cancels the handler of a request when the client disconnects.
@@ -194,6 +202,7 @@ class HttpServer:
             self._limits.charge_request(request.remote or "", METRICS_COST if path == "metrics" else 1)
         elif path in access.PAGES:
             self._limits.charge_calls(caller)
+        cookies.check_origin(request, for_apps=path in methods.CONTRACT_PATHS)
         rule = access.PAGES.get(path)
         if rule is not None and OPEN_BY_SETTING.get(path.partition("/")[0]) in self._token_required:
             sign_in.check_role(request, rule.all)

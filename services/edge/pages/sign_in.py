@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import secrets
 import time
 from collections.abc import Callable, Collection
@@ -14,6 +15,8 @@ from services.calls.caller import AUTHORIZATION, Caller
 from services.edge.admit import TOKEN_HINT, AdmissionControl
 from services.edge.auth.tokens import LONGEST_TOKEN
 from services.edge.http.requests import body_of, own_origin
+from services.edge.pages import cookies
+from services.edge.pages.redirects import START, Redirects
 
 # --- One-time codes
 
@@ -76,9 +79,10 @@ class LoginCodes:
 
 # --- Sessions
 
-COOKIE = "gig-token"
 ADMISSION = web.AppKey("admission", AdmissionControl)
 LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
+# Only a server with an identity provider has it.
+REDIRECTS = web.AppKey("redirects", Redirects)
 # The key of a request under which it holds its caller, or why it has none.
 _CALLER = web.RequestKey[Caller | DispatchError]("caller")
 
@@ -90,8 +94,8 @@ async def identify(request: web.Request) -> None:
         if AUTHORIZATION in request.headers:
             values = request.headers.getall(AUTHORIZATION)
             request[_CALLER] = await admission.authenticate([(AUTHORIZATION, value) for value in values])
-        elif COOKIE in request.cookies:
-            request[_CALLER] = await admission.caller(request.cookies[COOKIE])
+        elif token := cookies.TOKEN.read(request):
+            request[_CALLER] = await admission.caller(token)
         else:
             request[_CALLER] = NoCaller("NO_TOKEN", f"sign in with a token, or {TOKEN_HINT}")
     except DispatchError as error:
@@ -118,13 +122,26 @@ def check_role(request: web.Request, roles: Collection[str]) -> None:
         raise NotAllowed("NOT_YOUR_ROLE", f"{request.path} requires one of these roles: {', '.join(sorted(roles))}")
 
 
-def _session_response(viewer: Caller | None) -> web.Response:
-    """Return the role and the id of the viewer as JSON. Both are empty for an anonymous viewer."""
-    return web.json_response({"role": viewer.role if viewer else "", "person_id": viewer.person_id if viewer else ""})
+def _session_response(request: web.Request, viewer: Caller | None) -> web.Response:
+    """Return the role and the id of the viewer as JSON. Both are empty for an anonymous viewer.
+
+    With an identity provider, it also says where to sign in and out, and when the token expires.
+    """
+    content: dict[str, object] = {
+        "role": viewer.role if viewer else "",
+        "person_id": viewer.person_id if viewer else "",
+    }
+    if (redirects := request.app.get(REDIRECTS)) is not None:
+        content["sign_in_url"] = own_origin(request) + START
+        if request.method == "DELETE":
+            content["sign_out_url"] = redirects.sign_out_url(request)
+        if viewer is not None and math.isfinite(viewer.expires_s):
+            content |= {"expires_s": viewer.expires_s, "expires_in_s": viewer.seconds_left()}
+    return web.json_response(content, headers={"Cache-Control": "no-store"})
 
 
 async def session(request: web.Request) -> web.Response:
-    return _session_response(viewer_of(request))
+    return _session_response(request, viewer_of(request))
 
 
 async def sign_in(request: web.Request) -> web.Response:
@@ -139,16 +156,9 @@ async def sign_in(request: web.Request) -> web.Response:
             raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
         token = token_of_code
     viewer = await request.app[ADMISSION].caller(token)
-    response = _session_response(viewer)
-    response.set_cookie(
-        COOKIE,
-        token,
-        max_age=max(int(viewer.seconds_left()), 0),
-        httponly=True,
-        samesite="Strict",
-        secure=own_origin(request).startswith("https:"),
-        path="/",
-    )
+    response = _session_response(request, viewer)
+    cookies.clear(request, response)
+    cookies.TOKEN.write(request, response, token, viewer.seconds_left())
     return response
 
 
@@ -156,12 +166,12 @@ async def issue_code(request: web.Request) -> web.Response:
     """Return a one-time code that signs a browser in as the caller. Raises NoCaller."""
     caller = caller_of(request)
     header = request.headers.get(AUTHORIZATION)
-    token = request.cookies[COOKIE] if header is None else header.split()[-1]
+    token = cookies.TOKEN.read(request) if header is None else header.split()[-1]
     code = request.app[LOGIN_CODES].issue(caller.principal, token)
     return web.json_response({"code": code, "expires_in_s": LIFETIME_S})
 
 
-async def sign_out(_request: web.Request) -> web.Response:
-    response = _session_response(None)
-    response.del_cookie(COOKIE, path="/")
+async def sign_out(request: web.Request) -> web.Response:
+    response = _session_response(request, None)
+    cookies.clear(request, response)
     return response

@@ -1,5 +1,6 @@
 // The form of an intervention: its fields, a written reason, and for several items a preview before the result.
-import { ask, el, field, requestId, viewerId } from "/assets/page.js";
+import { ask, el, field, requestId } from "/assets/page.js";
+import { viewerId } from "/assets/sign_in.js";
 
 /** Create the form. ``action``: of actions.js. ``closed()``: runs when the form goes. ``done(text)``: runs after a change. */
 export function actionForm(action, about, closed, done) {

@@ -1,4 +1,4 @@
-// Shared by both pages: elements, formatted numbers, the session and the feed.
+// Shared by both pages: elements, formatted numbers, calls and the feed.
 import { gettext, language, locale, translatedName } from "/assets/language.js";
 import { market, money } from "/assets/money.js";
 
@@ -186,11 +186,17 @@ export const marketInAddress = () => new URLSearchParams(location.search).get(MA
 /** Return a path of the server for the market that this page shows. */
 export const inMarket = (path) => (marketInAddress() ? `${path}?${MARKET}=${encodeURIComponent(marketInAddress())}` : path);
 
+let checkViewer = async () => false;
+
+/** Run ``check()`` when the server may have refused the viewer's token. It resolves to true if there is a new one. */
+export const onRefusal = (check) => { checkViewer = check; };
+
 export async function ask(method, request) {
-  const response = await fetch(inMarket(`/api/${method}`), {
+  const send = () => fetch(inMarket(`/api/${method}`), {
     method: "POST", headers: { "Content-Type": "application/json", "Accept-Language": language }, body: JSON.stringify(request),
   });
-  return readResponse(response);
+  const response = await send();
+  return readResponse(response.status === 401 && await checkViewer() ? await send() : response);
 }
 
 /** Return the JSON of a response. Throws an Error with the server's message if the call failed. */
@@ -206,68 +212,12 @@ export async function readResponse(response) {
 /** Return an idempotency key for a call that changes something. A repeated call with the same key changes nothing more. */
 export const requestId = () => `page-${[...crypto.getRandomValues(new Uint8Array(12))].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 
-const CHECK_MS = 60_000;
 export const RETRY_MS = 1500;
-let viewer = { role: "", person_id: "" };
-const isViewer = (found) => found.role === viewer.role && found.person_id === viewer.person_id;
+// For each open feed, the function that connects it again.
+const feeds = new Set();
 
-/** The id of the signed-in person; empty for an anonymous viewer. */
-export const viewerId = () => viewer.person_id;
-
-/** Load the page again, without anything that the previous viewer saw or typed. The sign-in dialog then shows the notice. */
-function startAgain(notice) {
-  for (const form of document.forms) form.reset(); // some browsers keep typed text when a page loads again
-  if (notice) sessionStorage.setItem("notice", notice);
-  location.reload();
-}
-
-/** Start again if the server no longer accepts the viewer's token. Scripts cannot read when it expires. */
-async function checkViewer() {
-  if (!viewer.role) return;
-  let found;
-  try { found = await readResponse(await fetch("/session")); } catch { return; } // the next check tries again
-  if (!isViewer(found)) startAgain(found.role ? "" : gettext("You are signed out: your token has expired, or you signed out in another tab."));
-}
-
-/** Handle signing in and out. ``changed(viewer)`` also runs at the start. A token or a one-time code after # in the address signs in at once. */
-export async function session(changed) {
-  const dialog = $("sign-in"), form = $("sign-in-form"), errorLine = $("sign-in-error"), button = $("who");
-  const use = (found) => {
-    if (viewer.role && !isViewer(found)) { startAgain(""); return; }
-    viewer = found;
-    button.textContent = viewer.role ? gettext("Sign out {person}", { person: viewer.person_id }) : gettext("Sign in");
-    button.title = viewer.role ? gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: viewer.person_id }) : "";
-    changed(viewer);
-  };
-  const signIn = async (token) => { use(await readResponse(await fetch("/session", { method: "POST", body: token }))); dialog.close(); };
-  button.addEventListener("click", async () => {
-    if (viewer.role) use(await readResponse(await fetch("/session", { method: "DELETE" })));
-    else { errorLine.textContent = ""; dialog.showModal(); }
-  });
-  dialog.addEventListener("close", () => form.reset()); // the next person must not read the token
-  form.addEventListener("submit", async (event) => {
-    if (event.submitter?.value !== "go") return;
-    event.preventDefault();
-    try { await signIn($("token").value); } catch (problem) { errorLine.textContent = problem.message; }
-  });
-  const fromAddress = async () => {
-    const found = /^#(?:token|code)=(.+)$/.exec(location.hash);
-    if (!found) return false;
-    history.replaceState(null, "", location.pathname + location.search);
-    try { await signIn(decodeURIComponent(found[1])); return true; } catch (problem) { errorLine.textContent = problem.message; if (!dialog.open) dialog.showModal(); return false; }
-  };
-  addEventListener("hashchange", fromAddress);
-  setInterval(checkViewer, CHECK_MS);
-  const notice = sessionStorage.getItem("notice");
-  sessionStorage.removeItem("notice");
-  if (notice) { errorLine.textContent = notice; dialog.showModal(); }
-  if (await fromAddress()) return;
-  let found = null;
-  while (!found) {
-    try { found = await readResponse(await fetch("/session")); } catch { await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); }); }
-  }
-  use(found);
-}
+/** Connect all feeds again without a notice, so that they use a new token. */
+export const reopenFeeds = () => { for (const reopen of feeds) reopen(); };
 
 // A server that sends nothing for this long counts as lost, even if the connection stays open.
 const SILENCE_MS = 30_000;
@@ -296,5 +246,7 @@ export function feed(path, handlers, lost = () => {}) {
   };
   say("", gettext("connecting…"));
   open();
-  return () => { ended = true; clearTimeout(timer); source.close(); };
+  const reopen = () => { source.close(); open(); };
+  feeds.add(reopen);
+  return () => { feeds.delete(reopen); ended = true; clearTimeout(timer); source.close(); };
 }

@@ -1,5 +1,6 @@
 // The policy: how a change or an included policy differs from the one in force, and its publication with notice.
-import { $, ask, choice, el, requestId, seconds, span, table, viewerId, when } from "/assets/page.js";
+import { $, ask, choice, el, requestId, seconds, span, table, when } from "/assets/page.js";
+import { viewerId } from "/assets/sign_in.js";
 
 let wanted = null, id = "", notice = 0;
 

@@ -3,7 +3,8 @@ import { addressOf, choose } from "/assets/address.js";
 import { explained } from "/assets/decision.js";
 import { AMOUNT } from "/assets/action_fields.js";
 import { market, minorUnitsOf } from "/assets/money.js";
-import { $, ask, choice, el, factList, field, plainName, requestId, viewerId, when } from "/assets/page.js";
+import { $, ask, choice, el, factList, field, plainName, requestId, when } from "/assets/page.js";
+import { viewerId } from "/assets/sign_in.js";
 
 const SHOWN = 50;
 // The possible results, as [outcome and level, text]. A review of an account ends with a standing.

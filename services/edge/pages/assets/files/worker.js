@@ -4,7 +4,8 @@ import * as decision from "/assets/decision.js";
 import { gettext, translatedName } from "/assets/language.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/money.js";
-import { $, ask, clockTime, el, feed, figures, inMarket, localDate, measured, requestId, seconds, session, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
+import { $, ask, clockTime, el, feed, figures, inMarket, localDate, measured, requestId, seconds, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
+import { session } from "/assets/sign_in.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.

@@ -1,0 +1,86 @@
+"""The cookies in which a browser keeps its session, and the rule that keeps other sites from using them."""
+
+from __future__ import annotations
+
+import itertools
+from dataclasses import dataclass
+from typing import Literal
+
+from aiohttp import hdrs, web
+
+from dispatcher.core.errors import NotAllowed
+from services.edge.http.requests import PUBLIC_URL, own_origin
+
+# Browsers drop a cookie of more than 4,096 bytes, so longer values are split.
+PART_LENGTH = 3800
+SAFE_METHODS = (hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
+
+
+@dataclass(frozen=True, slots=True)
+class Cookie:
+    """A value of any length that scripts cannot read. Browsers send it with requests for ``path`` and below."""
+
+    name: str
+    path: str
+    same_site: Literal["Strict", "Lax"] = "Strict"
+
+    def read(self, request: web.Request) -> str:
+        """Return the value, or an empty string."""
+        parts = (request.cookies.get(self._part(number), "") for number in itertools.count())
+        return "".join(itertools.takewhile(bool, parts))
+
+    def write(self, request: web.Request, response: web.Response, value: str, lifetime_s: float = 0) -> None:
+        """Replace the value. An empty one deletes the cookie."""
+        parts = [value[start : start + PART_LENGTH] for start in range(0, len(value), PART_LENGTH)]
+        for number, part in enumerate(parts):
+            response.set_cookie(
+                self._part(number),
+                part,
+                max_age=max(int(lifetime_s), 0),
+                httponly=True,
+                samesite=self.same_site,
+                secure=own_origin(request).startswith("https:"),
+                path=self.path,
+            )
+        # A request from another site does not show the old parts. The first one that is missing ends the value.
+        for number in itertools.count(len(parts)):
+            response.del_cookie(self._part(number), path=self.path)
+            if self._part(number + 1) not in request.cookies:
+                break
+
+    def _part(self, number: int) -> str:
+        return f"{self.name}-{number}" if number else self.name
+
+
+TOKEN = Cookie("gig-token", "/")
+# From an identity provider: the token that gets new tokens, and the ID token, which names the session to end there.
+REFRESH_TOKEN, ID_TOKEN = Cookie("gig-refresh", "/session"), Cookie("gig-id", "/session")
+
+
+def clear(request: web.Request, response: web.Response) -> None:
+    """Delete all cookies of a session."""
+    for cookie in (TOKEN, REFRESH_TOKEN, ID_TOKEN):
+        cookie.write(request, response, "")
+
+
+def check_origin(request: web.Request, *, for_apps: bool) -> None:
+    """Raise NotAllowed if a page of another origin uses the session's cookie, or changes something.
+
+    ``for_apps``: whether the request calls a method that apps of other origins may call with a token of their own.
+    """
+    is_safe = request.method in SAFE_METHODS
+    if not _is_foreign(request) or (is_safe and request.headers.get("Sec-Fetch-Mode") == "navigate"):
+        return
+    if not (is_safe or for_apps) or (TOKEN.read(request) and hdrs.AUTHORIZATION not in request.headers):
+        text = "only this server's own pages may send this request; behind a proxy, set public_url"
+        raise NotAllowed("OTHER_ORIGIN", text)
+
+
+def _is_foreign(request: web.Request) -> bool:
+    """Return whether a browser says that a page of another origin sends the request. Other clients say nothing."""
+    if site := request.headers.get("Sec-Fetch-Site"):
+        return site not in ("same-origin", "none")
+    origin = request.headers.get(hdrs.ORIGIN)
+    # Without public_url, a proxy may have ended TLS unnoticed.
+    through_proxy = request.app[PUBLIC_URL] or f"https://{request.host}"
+    return origin not in (None, own_origin(request), through_proxy)

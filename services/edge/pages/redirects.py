@@ -1,0 +1,233 @@
+"""Sign viewers in at an identity provider: authorization code with PKCE (RFC 7636), renewal, and signing out.
+
+The edge stores nothing. The browser keeps the secret of a sign-in and the tokens in cookies, so that any edge can take
+any step.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import html
+import logging
+import re
+import secrets
+from typing import Any
+from urllib.parse import quote, unquote
+
+from aiohttp import hdrs, web
+from yarl import URL
+
+from dispatcher.core.errors import MarketUnavailable, NoCaller
+from dispatcher.explain.languages import N_, preferred_code
+from services.calls.caller import Caller
+from services.edge.auth.provider import Discovery, Provider, ProviderError, request_json, unavailable
+from services.edge.auth.tokens import Tokens
+from services.edge.http.requests import own_origin
+from services.edge.pages import cookies
+from services.edge.pages.assets.translations import CATALOGUE
+from services.runtime.settings import Settings, seconds_of
+
+log = logging.getLogger(__name__)
+
+START, CALLBACK = "/session/start", "/session/callback"
+# The secret of a sign-in in progress, and the page to return to. It must come back with the provider's redirect.
+ATTEMPT = cookies.Cookie("gig-sign-in", CALLBACK, "Lax")
+# Seconds that a person may take at the provider.
+ATTEMPT_S = 900
+# The only addresses to return to: the pages of this server.
+OWN_PAGE = re.compile(r"/(me)?([?#][!-~]{0,1000})?")
+
+FAILED = N_("The sign-in was cancelled, took too long, or was refused.")
+NO_ROLE = N_("Your account has no role here. Ask an operator to give you one.")
+UNAVAILABLE = N_("The sign-in service does not respond. Try again in a minute.")
+FAILURE_PAGE = """<!doctype html>
+<html lang="{language}">
+<head>
+  <meta charset="utf-8">
+  <meta name="viewport" content="width=device-width, initial-scale=1">
+  <meta name="color-scheme" content="light dark">
+  <title>{title}</title>
+  <link rel="icon" href="/assets/icon.svg" type="image/svg+xml">
+  <link rel="stylesheet" href="/assets/page.css">
+  <script src="/assets/theme.js"></script>
+</head>
+<body>
+  <main><section class="wide">
+    <h1>{title}</h1>
+    <p>{explanation}</p>
+    <p><a href="{start}">{again}</a> · <a href="{page}">{back}</a></p>
+    <p class="quiet" lang="en">{detail}</p>
+  </section></main>
+</body>
+</html>
+"""
+
+
+class Redirects:
+    """The pages as a client of the provider. ``tokens``: checks the provider's tokens."""
+
+    def __init__(self, settings: Settings, tokens: Tokens, provider: Provider) -> None:
+        self._settings, self._tokens, self._provider = settings, tokens, provider
+
+    async def start(self, request: web.Request) -> web.Response:
+        """Serve GET /session/start. ``next``: the page to return to. ``again``: ask for the password in any case."""
+        page, secret = _own_page(request.query.get("next", "")), secrets.token_urlsafe(32)
+        try:
+            discovery = await self._discovery()
+        except MarketUnavailable as error:
+            return _failure(request, page, error)
+        offered = discovery.scopes_supported or ()
+        usual = (scope for scope in ("profile", "offline_access", self._provider.role_claim) if scope in offered)
+        query = {
+            "response_type": "code",
+            "client_id": self._provider.client_id,
+            "redirect_uri": own_origin(request) + CALLBACK,
+            "scope": " ".join(dict.fromkeys(("openid", *(self._settings.oidc_scopes or usual)))),
+            "state": _hash(f"state {secret}"),
+            "nonce": _hash(f"nonce {secret}"),
+            "code_challenge": _hash(secret),
+            "code_challenge_method": "S256",
+        }
+        if self._settings.oidc_audience != self._provider.client_id:
+            query["audience"] = self._settings.oidc_audience
+        if "again" in request.query:
+            query |= {"max_age": "0", "prompt": "login"}
+        response = _redirect(str(URL(discovery.authorization_endpoint or "").update_query(query)))
+        ATTEMPT.write(request, response, f"{secret}.{_encoded(page)}", ATTEMPT_S)
+        return response
+
+    async def callback(self, request: web.Request) -> web.Response:
+        """Serve GET /session/callback: exchange the provider's code for tokens, and return to the page."""
+        secret, _, encoded_page = ATTEMPT.read(request).partition(".")
+        page, query = _own_page(unquote(encoded_page.replace("!", "%"))), request.query
+        try:
+            if not secret or query.get("state") != _hash(f"state {secret}"):
+                raise _refused("this browser did not start this sign-in, or has started a later one")
+            if "code" not in query:
+                raise _refused(f"the provider says: {query.get('error_description') or query.get('error')}")
+            form = {"code": query["code"], "code_verifier": secret, "redirect_uri": own_origin(request) + CALLBACK}
+            granted = await self._grant("authorization_code", form)
+            claims = await self._tokens.claims(granted.get("id_token", ""))
+            if claims.get("nonce") != _hash(f"nonce {secret}"):
+                raise _refused("the ID token belongs to another sign-in (nonce)")
+            response = _redirect(page)
+            cookies.clear(request, response)
+            await self._keep(request, response, granted)
+        except (NoCaller, MarketUnavailable) as error:
+            return _failure(request, page, error)
+        ATTEMPT.write(request, response, "")
+        return response
+
+    async def renew(self, request: web.Request) -> web.Response:
+        """Serve POST /session/renew: get new tokens if the browser has a refresh token. Raises MarketUnavailable."""
+        response = web.Response(status=204)
+        if refresh_token := cookies.REFRESH_TOKEN.read(request):
+            try:
+                granted = await self._grant("refresh_token", {"refresh_token": refresh_token})
+                await self._keep(request, response, granted)
+            except NoCaller:
+                # The session at the provider has ended. The current token works until it expires.
+                cookies.REFRESH_TOKEN.write(request, response, "")
+        return response
+
+    def sign_out_url(self, request: web.Request) -> str:
+        """Return where the browser ends its session at the provider; empty if it has none, or cannot end it."""
+        discovery, id_token = self._provider.discovery, cookies.ID_TOKEN.read(request)
+        if not id_token or discovery is None or not discovery.end_session_endpoint:
+            return ""
+        query = {"client_id": self._provider.client_id, "post_logout_redirect_uri": f"{own_origin(request)}/"}
+        hint = {"id_token_hint": id_token} if "." in id_token else {}
+        return str(URL(discovery.end_session_endpoint).update_query(query | hint))
+
+    async def _discovery(self) -> Discovery:
+        """Return a discovery document with the endpoints for sign-in. Raises MarketUnavailable."""
+        if self._provider.discovery is None or self._provider.failure:
+            await self._provider.catch_up()
+        discovery = self._provider.discovery
+        if discovery is None or not discovery.authorization_endpoint or not discovery.token_endpoint:
+            raise unavailable()
+        return discovery
+
+    async def _grant(self, grant_type: str, form: dict[str, str]) -> dict[str, str]:
+        """Return the tokens that the provider grants. Raises NoCaller if it refuses, or MarketUnavailable."""
+        discovery, client_id = await self._discovery(), self._provider.client_id
+        form, headers = form | {"grant_type": grant_type, "client_id": client_id}, {}
+        if secret := self._settings.oidc_client_secret.get_secret_value():
+            if "client_secret_basic" in (discovery.token_endpoint_auth_methods_supported or ["client_secret_basic"]):
+                pair = f"{quote(client_id, safe='')}:{quote(secret, safe='')}"
+                headers["Authorization"] = f"Basic {base64.b64encode(pair.encode()).decode()}"
+            else:
+                form["client_secret"] = secret
+        try:
+            status, content = await request_json("POST", discovery.token_endpoint or "", form, headers)
+            if status >= 500 or status == 429:
+                raise ProviderError(f"its token endpoint responds with status {status}")
+        except ProviderError as error:
+            log.warning("oidc_issuer: %s", error)
+            raise unavailable() from None
+        if status != 200:
+            raise _refused(f"the provider says: {content.get('error_description') or content.get('error')}")
+        return {name: value for name, value in content.items() if isinstance(value, str)}
+
+    async def _keep(self, request: web.Request, response: web.Response, granted: dict[str, str]) -> None:
+        """Store the access token if it is for this server, or else the ID token. Raises as Tokens.caller does."""
+        token, caller = await self._usable(granted)
+        cookies.TOKEN.write(request, response, token, caller.seconds_left())
+        longest_s = seconds_of(self._settings.token_max_lifetime)
+        if "refresh_token" in granted:
+            cookies.REFRESH_TOKEN.write(request, response, granted["refresh_token"], longest_s)
+        if "id_token" in granted:
+            # A long one does not fit into a URL. Without it, the provider asks before it ends the session.
+            hint = granted["id_token"] if len(granted["id_token"]) <= cookies.PART_LENGTH else "-"
+            cookies.ID_TOKEN.write(request, response, hint, longest_s)
+
+    async def _usable(self, granted: dict[str, str]) -> tuple[str, Caller]:
+        access_token = granted.get("access_token", "")
+        try:
+            return access_token, await self._tokens.caller(access_token)
+        except NoCaller:
+            id_token = granted.get("id_token", "")
+            return id_token, await self._tokens.caller(id_token)
+
+
+def _hash(text: str) -> str:
+    """Return the SHA-256 of a text as PKCE writes it."""
+    return base64.urlsafe_b64encode(hashlib.sha256(text.encode(errors="replace")).digest()).rstrip(b"=").decode()
+
+
+def _encoded(page: str) -> str:
+    """Return an address in characters that a cookie holds without quotes."""
+    return quote(page, safe="").replace("%", "!")
+
+
+def _own_page(address: str) -> str:
+    return address if OWN_PAGE.fullmatch(address) else "/"
+
+
+def _refused(why: str) -> NoCaller:
+    return NoCaller("SIGN_IN_FAILED", why[:300])
+
+
+def _redirect(address: str) -> web.Response:
+    return web.Response(status=303, headers={hdrs.LOCATION: address, hdrs.CACHE_CONTROL: "no-store"})
+
+
+def _failure(request: web.Request, page: str, error: NoCaller | MarketUnavailable) -> web.Response:
+    """Return a page that says why the sign-in has failed, in the browser's language."""
+    language = CATALOGUE.language(preferred_code(request.headers.get(hdrs.ACCEPT_LANGUAGE, "")))
+    status, explanation = (403, NO_ROLE) if "role_claim" in error.metadata else (400, FAILED)
+    if isinstance(error, MarketUnavailable):
+        status, explanation = 503, UNAVAILABLE
+    texts: dict[str, Any] = {
+        "language": language.code,
+        "title": language.gettext("You are not signed in"),
+        "explanation": language.gettext(explanation),
+        "again": language.gettext("Sign in again"),
+        "back": language.gettext("Back to the page"),
+        "start": f"{own_origin(request)}{START}?again=1&next={quote(page, safe='')}",
+        "page": page,
+        "detail": error.message,
+    }
+    content = FAILURE_PAGE.format_map({name: html.escape(text) for name, text in texts.items()})
+    return web.Response(status=status, body=content.encode(errors="replace"), content_type="text/html")
