@@ -74,6 +74,8 @@ spec:
               containerPort: 50051
             - name: http
               containerPort: 9464
+            - name: metrics
+              containerPort: 9465
           startupProbe:
             httpGet: &health
               path: /healthz
@@ -203,3 +205,17 @@ spec:
       port: 9464
       targetPort: http
       appProtocol: https
+---
+# Only for Prometheus: this port needs no token.
+apiVersion: v1
+kind: Service
+metadata:
+  name: edge-metrics
+spec:
+  selector:
+    app.kubernetes.io/name: gig-dispatch
+    app.kubernetes.io/component: edge
+  ports:
+    - name: metrics
+      port: 9465
+      targetPort: metrics

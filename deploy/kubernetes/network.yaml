@@ -16,6 +16,7 @@ spec:
               kubernetes.io/metadata.name: monitoring
       ports:
         - port: 9464
+        - port: 9465
   egress:
     - to:
         - podSelector:

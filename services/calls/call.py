@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Generic, Protocol, TypeVar
 
 from google.protobuf.message import Message
@@ -69,6 +70,20 @@ class Call(Generic[M]):
         if person_id != self.caller.person_id and self.caller.role not in rule_of(self.method).all:
             raise NotAllowed("NOT_YOURS", "this belongs to another person", method=self.method)
         self.report(person_id)
+
+    def authorize_party(self, parties: Mapping[str, str]) -> None:
+        """Authorize as ``authorize`` does, for a record that has a person in each of several roles.
+
+        A caller with several roles continues in the first role of ``parties`` that is theirs in this record. A
+        privileged caller reads the data of the first party.
+        """
+        caller, rule = self.caller, rule_of(self.method)
+        if caller.role not in rule.all:
+            for role, person_id in parties.items():
+                if person_id == caller.person_id and role in caller.roles and role in rule.looked_up:
+                    self.caller = replace(caller, role=role)
+                    break
+        self.authorize(parties.get(self.caller.role, next(iter(parties.values()))))
 
     def report(self, *person_ids: str) -> None:
         """Report that the next response contains data about these people, although it does not name them."""

@@ -12,6 +12,7 @@ from typing import Annotated
 
 import typer
 
+from services.calls.caller import ALL_MARKETS
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.server.token import issuer_of
 from services.client import CallError, InvalidRequest, NotAuthenticated, OperatorClient, Retries, Server, Unavailable
@@ -105,7 +106,7 @@ class RunningServer:
         """Yield a client of the server. A failed call ends the command."""
         # A token says who calls.
         person_id = person_id or ("" if self.token else getpass.getuser())
-        token = self.token or issuer_of(None, self.settings).token(role, person_id, CALL_LIMIT_S)
+        token = self.token or issuer_of(None, self.settings).token(role, person_id, CALL_LIMIT_S, [ALL_MARKETS])
         # Do not retry, so that the command fails at once if no server responds.
         retries = Retries(limit_s=CALL_LIMIT_S, codes=frozenset())
         server = Server(self.target, market=self.settings.named_market, tls=self.authorities or False, retries=retries)

@@ -64,7 +64,7 @@ class Connection:
 
     def __init__(self, server: Server, token: Token) -> None:
         self._server = server
-        self._credentials = Credentials(token, server.market)
+        self._credentials = Credentials(token, server.market, server.role)
         self.retries = server.retries
 
     @cached_property

@@ -34,8 +34,9 @@ class Server:
     """A server, and how to reach it.
 
     ``address``: host:port; or an open channel, which several asynchronous clients share and do not close. ``market``:
-    needed if the server has several. ``tls``: True checks the server's certificate against gRPC's default CAs;
-    a path names a PEM file with other CAs. ``retries``: when to repeat calls.
+    needed if the token names several. ``tls``: True checks the server's certificate against gRPC's default CAs;
+    a path names a PEM file with other CAs. ``retries``: when to repeat calls. ``role``: the role of all calls, for a
+    person with several; by default, the server chooses one for each call.
 
     Example::
 
@@ -47,6 +48,7 @@ class Server:
     market: str = ""
     tls: bool | Path = False
     retries: Retries = field(default_factory=Retries)
+    role: str = ""
 
     def __post_init__(self) -> None:
         if isinstance(self.address, str) and self.address.startswith(("http://", "https://")):
@@ -63,12 +65,14 @@ class Server:
 
 
 class Credentials:
-    """The credentials of one caller. ``market``: empty if the server has only one."""
+    """The credentials of one caller. ``market``, ``role``: empty to leave the choice to the server."""
 
-    def __init__(self, token: Token, market: str = "") -> None:
+    def __init__(self, token: Token, market: str = "", role: str = "") -> None:
         self._token = token
-        _check_sendable("market", market)
-        self._market: Metadata = (("gig-market", market),) if market else ()
+        named = {"market": market, "role": role}
+        for name, value in named.items():
+            _check_sendable(name, value)
+        self._named: Metadata = tuple((f"gig-{name}", value) for name, value in named.items() if value)
         self._metadata: Metadata | None = None
         # Calls at the same time share a new token.
         self._renewing = asyncio.Lock()
@@ -83,7 +87,7 @@ class Credentials:
             if self._metadata is None:
                 token = (await self._new_token()).strip()  # files with a token often end with a line break
                 _check_sendable("token", token)
-                self._metadata = (("authorization", f"Bearer {token}"), *self._market)
+                self._metadata = (("authorization", f"Bearer {token}"), *self._named)
             return self._metadata
 
     def renew(self, refused: Metadata) -> bool:

@@ -33,10 +33,12 @@ async def run_edge(settings: ClusterSettings) -> None:
         await edge.start()
         measuring = asyncio.create_task(measure_loop_lag(loop_lag(registry)))
         try:
-            bus.heartbeat.presence.http_address = advertised(settings, edge.ports["http"])
-            bus.heartbeat.presence.https = config.certificates is not None
+            ports, own_address = edge.ports, settings.own_metrics_address
+            bus.heartbeat.presence.http_address = advertised(settings, ports.get("metrics", ports["http"]), own_address)
+            bus.heartbeat.presence.https = config.certificates is not None and own_address is None
             bus.heartbeat.announce()
-            log.info("Ready: edge %s, gRPC on port %d, HTTP on port %d", settings.process_name, *edge.ports.values())
+            name = settings.process_name
+            log.info("Ready: edge %s, gRPC on port %d, HTTP on port %d", name, ports["grpc"], ports["http"])
             write_ready_file(settings.ready_file, edge.ports)
             bus.lost.add_done_callback(lambda _lost: stop.set())
             await stop.wait()

@@ -164,8 +164,10 @@ def in_role_for(method: Method, caller: Caller, chosen: str, request: Message) -
     """
     if chosen and chosen not in caller.roles:
         raise NotAllowed("NOT_YOUR_ROLE", f"{ROLE} must be one of your roles: {', '.join(caller.roles)}")
+    if chosen:
+        caller = replace(caller, role=chosen, roles=(chosen,))
     rule, foreign_field = method.access, ""
-    for role in (chosen,) if chosen else caller.roles:
+    for role in caller.roles:
         if role in rule.roles:
             field_name = None if role in rule.all else rule.own.get(role)
             if field_name is None or getattr(request, field_name) == caller.person_id:

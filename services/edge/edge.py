@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from typing import get_args
+from functools import partial
 
+from aiohttp import web
 from prometheus_client import CollectorRegistry
 
 from services.calls.bus import Bus
@@ -28,7 +30,8 @@ from services.edge.pages.live_feed import MAX_PER_PERSON, FeedLimit, FeedLimits
 from services.edge.pages.redirects import Redirects
 from services.edge.serve import CallMetrics
 from services.runtime import process
-from services.runtime.settings import Public, Settings, SettingsError, seconds_of
+from services.runtime.metrics import PortTaken, status_page
+from services.runtime.settings import Settings, SettingsError, is_local, seconds_of
 
 log = logging.getLogger(__name__)
 
@@ -73,7 +76,7 @@ def edge_config(settings: Settings) -> EdgeConfig:
             anonymous=FeedLimit(settings.anonymous_viewers, settings.anonymous_viewers_per_address),
             people=FeedLimit(settings.viewers, MAX_PER_PERSON),
         ),
-        token_required=frozenset(get_args(Public)) - set(settings.without_token),
+        token_required=settings.token_required,
         base_maps=base_maps(settings),
     )
 
@@ -106,7 +109,7 @@ def token_verifier(settings: Settings) -> Tokens:
 def _certificates(settings: Settings) -> Certificates | None:
     if settings.tls_certificate is None or settings.tls_key is None:
         for address in (settings.grpc_address, settings.http_address):
-            if not address.startswith(("127.", "localhost:", "[::1]")):
+            if not is_local(address):
                 log.warning("%s is reachable from other machines without TLS: others can read the tokens", address)
         return None
     try:
@@ -130,9 +133,9 @@ def _connections(settings: Settings) -> tuple[int, HttpLimits]:
 
 
 class Edge:
-    """Listens on both ports. Raises PortTaken if it cannot listen on an address.
+    """Listens on its ports. Raises PortTaken if it cannot listen on an address.
 
-    ``ports``: the port numbers of "grpc" and "http", once ``start`` has returned.
+    ``ports``: the port numbers of "grpc", "http" and, if it has one, "metrics", once ``start`` has returned.
     """
 
     def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, registry: CollectorRegistry) -> None:
@@ -163,6 +166,7 @@ class Edge:
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
         self._following: asyncio.Task[None] | None = None
+        self._router, self._registry, self._metrics_port = router, registry, AsyncExitStack()
         self.ports: dict[str, int] = {}
 
     async def start(self) -> None:
@@ -172,6 +176,22 @@ class Edge:
         if self._provider is not None:
             self._following = asyncio.create_task(self._provider.follow())
         self.ports = {"grpc": self._rpc.port, "http": self._http.port}
+        if (address := self._settings.own_metrics_address) is not None:
+            self.ports["metrics"] = await self._serve_metrics(address)
+
+    async def _serve_metrics(self, address: str) -> int:
+        """Serve metrics on a port of their own, and return it. If the default port is taken, choose a free one."""
+        host, routes = address.rpartition(":")[0], [web.get("/sd", self._http.processes)]
+        page = partial(status_page, registry=self._registry, ready=lambda: self._router.ready, more=routes)
+        try:
+            port = await self._metrics_port.enter_async_context(page(address))
+        except PortTaken:
+            if self._settings.metrics_address is not None:
+                raise PortTaken(f"cannot listen on {address}: choose another with --metrics-address") from None
+            log.warning("%s is taken: set --metrics-address to give the metrics a fixed port", address)
+            port = await self._metrics_port.enter_async_context(page(f"{host}:0"))
+        log.info("metrics are at http://%s:%d/metrics", host, port)
+        return port
 
     async def drain(self) -> None:
         """Tell load balancers to send no more calls."""
@@ -182,3 +202,4 @@ class Edge:
         await self._http.stop()
         if self._following is not None:
             self._following.cancel()
+        await self._metrics_port.aclose()

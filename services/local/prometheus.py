@@ -42,12 +42,14 @@ class Source:
 
     ``address``: host and port of a server, or the URL of an edge, which lists all processes of its cluster. ``token``:
     sent with each request. ``certificate``: the authority that signed the certificates; None for a server without TLS,
-    and for a cluster whose certificates the system accepts.
+    and for a cluster whose certificates the system accepts. ``page``: the URL of the web pages, if it has another
+    address.
     """
 
     address: str
     token: str = ""
     certificate: Path | None = None
+    page: str = ""
 
     @property
     def scheme(self) -> str:
@@ -57,7 +59,7 @@ class Source:
     @property
     def url(self) -> str:
         """Return the address of the web pages."""
-        return self.address if "://" in self.address else f"{self.scheme}://{self.address}"
+        return self.page or (self.address if "://" in self.address else f"{self.scheme}://{self.address}")
 
 
 def configuration(source: Source, interval: str, token_file: Path) -> dict[str, Any]:

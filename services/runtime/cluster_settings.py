@@ -77,8 +77,8 @@ class ClusterSettings(Settings):
         return self
 
 
-def advertised(settings: ClusterSettings, port: int) -> str:
-    """Return host:port for Prometheus. ``port``: where the process listens."""
-    host = settings.http_address.rpartition(":")[0].strip("[]")
+def advertised(settings: ClusterSettings, port: int, address: str | None = None) -> str:
+    """Return host:port for Prometheus. ``port``, ``address``: where the process listens; by default http_address."""
+    host = (address or settings.http_address).rpartition(":")[0].strip("[]")
     host = settings.advertised_host or (socket.gethostname() if host in EVERY_INTERFACE else host)
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

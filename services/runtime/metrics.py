@@ -1,9 +1,9 @@
-"""The metrics of a process, and the HTTP port that shows them in processes without an edge."""
+"""The metrics of a process, and the port that shows them to Prometheus."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from time import perf_counter
@@ -137,8 +137,10 @@ class PortTaken(RuntimeError):
 
 
 @asynccontextmanager
-async def status_page(address: str, registry: CollectorRegistry, ready: Callable[[], bool]) -> AsyncIterator[int]:
-    """Serve /metrics, /healthz and /readyz during the block, and return the port. Raises PortTaken."""
+async def status_page(
+    address: str, registry: CollectorRegistry, ready: Callable[[], bool], more: Iterable[web.RouteDef] = ()
+) -> AsyncIterator[int]:
+    """Serve /metrics, /healthz, /readyz and ``more`` during the block, and return the port. Raises PortTaken."""
 
     async def metrics(request: web.Request) -> web.Response:
         body, content_type = await metrics_page(registry, request.headers.get("Accept", ""))
@@ -151,7 +153,7 @@ async def status_page(address: str, registry: CollectorRegistry, ready: Callable
         return web.Response(text="ready\n") if ready() else web.Response(text="not ready\n", status=503)
 
     app = web.Application()
-    app.add_routes([web.get("/metrics", metrics), web.get("/healthz", healthz), web.get("/readyz", readyz)])
+    app.add_routes([web.get("/metrics", metrics), web.get("/healthz", healthz), web.get("/readyz", readyz), *more])
     runner = web.AppRunner(app, access_log=None)
     await runner.setup()
     host, _, port = address.rpartition(":")

@@ -13,8 +13,9 @@ import tomllib
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from ipaddress import ip_address
 from pathlib import Path
-from typing import Annotated, Any, Literal, Self, TypeVar, overload
+from typing import Annotated, Any, Literal, Self, TypeVar, get_args, overload
 from urllib.parse import urlsplit
 
 import platformdirs
@@ -87,6 +88,16 @@ PATTERNS = {
     GEOCODER: "must be a URL after photon+, nominatim+ or pelias+, for example photon+http://localhost:2322",
 }
 MAX_PORT = 65_535
+METRICS_ADDRESS = "127.0.0.1:9465"
+
+
+def is_local(address: str) -> bool:
+    """Return whether only this machine reaches an address (host:port)."""
+    host = address.rpartition(":")[0].strip("[]")
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 def _check_port(address: str) -> str:
@@ -254,7 +265,12 @@ class Settings(BaseSettings):
         description="Address for gRPC, host:port. Port 0 picks a free port; host 0.0.0.0 listens on all networks.",
     )
     http_address: Address = Field(
-        "127.0.0.1:9464", description="Address for web pages, metrics and health checks, host:port."
+        "127.0.0.1:9464", description="Address for web pages, calls over HTTP and health checks, host:port."
+    )
+    metrics_address: Address | None = Field(
+        None,
+        description="Address for metrics, host:port. It needs no token and has no TLS, so let only Prometheus reach "
+        f"it. Without it, http_address if only this machine reaches the server, or else {METRICS_ADDRESS}.",
     )
     public_url: Annotated[str, AfterValidator(_check_public_url)] = Field(
         "",
@@ -360,10 +376,10 @@ class Settings(BaseSettings):
     token_issuer: str = Field(
         "", description="Issuer (iss) that tokens must have, except the provider's. Without it, any issuer is accepted."
     )
-    without_token: PublicNames = Field(
-        ("health", "reflection", "metrics", "live"),
+    without_token: PublicNames | None = Field(
+        None,
         description="What works without a token: any of health, reflection, metrics and live (the live page, which "
-        "shows no personal data).",
+        "shows no personal data). Without it, all of them if only this machine reaches the server, or else health.",
     )
     web_origins: Origins = Field(
         (),
@@ -473,6 +489,25 @@ class Settings(BaseSettings):
     def named_market(self) -> str:
         """Return the market id to send with calls to a server, or an empty string if the setting is not set."""
         return "" if self.origin("market") == "default" else self.only_market
+
+    @property
+    def is_exposed(self) -> bool:
+        """Return whether other machines reach the server, directly or through a proxy."""
+        addresses = (self.grpc_address, self.http_address)
+        proxy = (f"{URL(self.public_url).host}:0",) if self.public_url else ()
+        return not all(map(is_local, (*addresses, *proxy)))
+
+    @property
+    def token_required(self) -> frozenset[str]:
+        """Return the names of the pages and services that could work without a token, but need one."""
+        names: tuple[str, ...] = get_args(Public)
+        by_default = ("health",) if self.is_exposed else names
+        return frozenset(names) - set(by_default if self.without_token is None else self.without_token)
+
+    @property
+    def own_metrics_address(self) -> str | None:
+        """Return the address of the port for metrics, or None if there is no such port."""
+        return self.metrics_address or (METRICS_ADDRESS if self.is_exposed else None)
 
     @property
     def roads_path(self) -> Path | None:

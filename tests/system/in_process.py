@@ -68,7 +68,8 @@ class ServerTask(ServerProcess):
             await asyncio.wait((ready, self._serving), return_when=asyncio.FIRST_COMPLETED)
         if not ready.done():
             await self._serving
-        self.grpc_port, self.http_port = ready.result()["grpc"], ready.result()["http"]
+        self.ports = ready.result()
+        self.grpc_port, self.http_port = self.ports["grpc"], self.ports["http"]
 
     async def stop(self) -> None:
         """Let the server finish its calls and end, if it still runs."""

@@ -1,4 +1,4 @@
-# For the Prometheus operator: an edge lists all processes of the cluster. Change the name of the edges' certificate.
+# For the Prometheus operator: an edge lists all processes of the cluster.
 apiVersion: monitoring.coreos.com/v1alpha1
 kind: ScrapeConfig
 metadata:
@@ -7,7 +7,4 @@ spec:
   # The alerts and dashboards expect this name.
   jobName: gig-dispatch
   httpSDConfigs:
-    - url: https://edge-http.gig-dispatch:9464/sd
-      tlsConfig: &edges
-        serverName: gig.example.org
-  tlsConfig: *edges
+    - url: http://edge-metrics.gig-dispatch:9465/sd

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from services.calls.caller import bearer
+from services.calls.caller import ALL_MARKETS, bearer
 from services.edge.auth.issuing import Issuer
 
 # Longer than any run, and shorter than the longest life of a token, also if a server's clock is set back by a day.
@@ -19,8 +19,8 @@ class Wallet:
         self._known: dict[tuple[str, str], Metadata] = {}
 
     def token(self, role: str, person_id: str) -> str:
-        """Return a new token."""
-        return self.issuer.token(role, person_id, LIFETIME_S)
+        """Return a new token, which is valid in all markets."""
+        return self.issuer.token(role, person_id, LIFETIME_S, [ALL_MARKETS])
 
     def of(self, role: str, person_id: str) -> Metadata:
         """Return the metadata for a person's calls."""

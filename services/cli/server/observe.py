@@ -6,12 +6,14 @@ import re
 import subprocess
 import threading
 import time
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 from rich.console import Console
 
+from services.calls.caller import ALL_MARKETS
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.server.token import issuer_of
@@ -25,7 +27,7 @@ Binary = Annotated[
 Edge = Annotated[
     str,
     typer.Option(
-        help="URL of an edge, for example http://127.0.0.1:9464. Prometheus then reads all processes of its cluster.",
+        help="URL of an edge's metrics, such as http://edge-1:9465. Prometheus then reads the whole cluster.",
         show_default="the server at http_address",
     ),
 ]
@@ -50,14 +52,15 @@ TlsCa = Annotated[
 # Accepted and ignored, because earlier versions required this option.
 UnusedTlsKey = Annotated[Path | None, typer.Option("--tls-key", hidden=True)]
 OPEN = "What the server allows without a token. If this does not include metrics, Prometheus uses a token."
+METRICS = "Address of the port for metrics, if the server has one. Prometheus then needs no token."
 # Seconds for which a development token of Prometheus is valid, and between two new ones.
 TOKEN_S, RENEW_EVERY_S = 600, 60
 Interval = Annotated[str, typer.Option(help="Time between two readings of the metrics, for example 5s or 1m.")]
 
 
 @options.with_settings(
-    *("http_address", "data_dir", "without_token"),
-    texts={"http_address": "Address of the server's metrics, host:port.", "without_token": OPEN},
+    *("http_address", "metrics_address", "public_url", "data_dir", "without_token"),
+    texts={"http_address": "Address of the server, host:port.", "metrics_address": METRICS, "without_token": OPEN},
 )
 def observe(
     settings: Settings,
@@ -75,14 +78,12 @@ def observe(
     """
     if edge and not re.fullmatch(r"https?://[^/?#]+/?", edge):
         fail("--edge must be a URL such as http://host:9464", USAGE)
-    folder = settings.data_dir / "prometheus"
-    if "metrics" not in settings.without_token and not token:
-        token = _renewed_token(settings, folder)
     try:
         executable = prometheus.binary(program)
     except prometheus.PrometheusMissing as error:
         fail(str(error), FAILED)
-    source = prometheus.Source(edge.rstrip("/") or settings.http_address, token, tls_ca or settings.tls_certificate)
+    folder = settings.data_dir / "prometheus"
+    source = _source(settings, folder, edge.rstrip("/"), token, tls_ca or settings.tls_certificate)
 
     def start() -> subprocess.Popen[bytes]:
         return prometheus.start(executable, folder, source, port, interval)
@@ -96,14 +97,24 @@ def observe(
         fail(prometheus.failure(folder, port, code), FAILED)
 
 
+def _source(settings: Settings, folder: Path, edge: str, token: str, authority: Path | None) -> prometheus.Source:
+    """Return what Prometheus reads: the port for metrics if the server has one, or else its HTTP port."""
+    if not edge and settings.own_metrics_address:
+        page = settings.public_url or prometheus.Source(settings.http_address, certificate=authority).url
+        return prometheus.Source(settings.own_metrics_address, page=page)
+    if "metrics" in settings.token_required and not token:
+        token = _renewed_token(settings, folder)
+    return prometheus.Source(edge or settings.http_address, token, authority, settings.public_url)
+
+
 def _renewed_token(settings: Settings, folder: Path) -> str:
     """Return a development token for the Prometheus in a folder, and give it new ones while this process runs."""
-    issuer = issuer_of(None, settings)
+    new_token = partial(issuer_of(None, settings).token, "researcher", "prometheus", TOKEN_S, [ALL_MARKETS])
 
     def renew() -> None:
         while True:
             time.sleep(RENEW_EVERY_S)
-            prometheus.write_token(folder, issuer.token("researcher", "prometheus", TOKEN_S))
+            prometheus.write_token(folder, new_token())
 
     threading.Thread(target=renew, daemon=True).start()
-    return issuer.token("researcher", "prometheus", TOKEN_S)
+    return new_token()

@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from services.calls.caller import PERSON_ID
+from services.calls.caller import ALL_MARKETS, PERSON_ID
 from services.cli import options
 from services.cli.failures import USAGE, fail, reported
 from services.edge.auth.issuing import (
@@ -35,15 +35,20 @@ Key = Annotated[
     Path | None,
     typer.Option(help="Private key from `gig keys new`.", show_default="the development key in data_dir"),
 ]
+AllMarkets = Annotated[bool, typer.Option("--all-markets", help="Make the token valid in all markets.")]
+MARKET = "Market in which the token is valid; repeat it for several. Not needed if the server has one market."
 Algorithm = Annotated[Literal["ES256", "EdDSA"], typer.Option(help="Signature algorithm.")]
 
 
-@options.with_settings("data_dir", "token_audience", "token_issuer", "token_max_lifetime")
+@options.with_settings(
+    "data_dir", "token_audience", "token_issuer", "token_max_lifetime", "market", texts={"market": MARKET}
+)
 def token(
     role: Role,
     person_id: PersonId,
     settings: Settings,
     lifetime: Lifetime = "12h",
+    all_markets: AllMarkets = False,
     key: Key = None,
     as_json: options.Json = False,
 ) -> None:
@@ -54,7 +59,8 @@ def token(
     if not PERSON_ID.fullmatch(person_id):
         fail("ID must be 1 to 128 letters, digits or ._:@-", USAGE)
     seconds = _seconds(lifetime, settings.token_max_lifetime)
-    text = issuer_of(key, settings).token(role, person_id, seconds)
+    named = () if settings.origin("market") == "default" else settings.market
+    text = issuer_of(key, settings).token(role, person_id, seconds, [ALL_MARKETS] if all_markets else named)
     if as_json:
         print(json.dumps({"token": text, "role": role, "id": person_id, "expires": int(time.time()) + seconds}))
     else:

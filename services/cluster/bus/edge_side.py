@@ -46,6 +46,7 @@ def _first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.Edg
         method=call.method,
         role=call.caller.role,
         person_id=call.caller.person_id,
+        roles=call.caller.roles,
         device_id=call.caller.device_id,
         signed_in_s=call.caller.signed_in_s,
         seconds_left=call.seconds_left,

@@ -71,7 +71,9 @@ class RemoteLiveMarket:
 
 def caller_of(frame: pb.EdgeFrame) -> Caller:
     """Return the caller of a frame that begins a call."""
-    return Caller(frame.role, frame.person_id, device_id=frame.device_id, signed_in_s=frame.signed_in_s)
+    return Caller(
+        frame.role, frame.person_id, roles=tuple(frame.roles), device_id=frame.device_id, signed_in_s=frame.signed_in_s
+    )
 
 
 async def respond(market: LiveMarket, frame: pb.EdgeFrame) -> bytes:

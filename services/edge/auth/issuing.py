@@ -9,6 +9,7 @@ import json
 import os
 import secrets
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -46,10 +47,13 @@ class Issuer:
         self._algorithm = "ES256" if isinstance(key, EllipticCurvePrivateKey) else "EdDSA"
         self.jwk = _public_jwk(key)
 
-    def token(self, role: str, person_id: str, lifetime_s: float) -> str:
+    def token(self, role: str, person_id: str, lifetime_s: float, markets: Sequence[str] = ()) -> str:
+        """Return a token. ``markets``: where it is valid; none for a server with one market."""
         now_s = int(time.time())
         content = {"sub": person_id, "role": role, "aud": self._audience, "iat": now_s, "exp": now_s + int(lifetime_s)}
         content["jti"] = secrets.token_hex(8)
+        if markets:
+            content["markets"] = list(markets)
         if self._name:
             content["iss"] = self._name
         return jwt.encode(content, self._key, self._algorithm, headers={"kid": self.jwk["kid"]})

@@ -12,6 +12,7 @@ import aiohttp_cors
 from aiohttp import web
 from prometheus_client import CollectorRegistry
 
+from dispatcher.core.errors import NotAllowed
 from gig.v1 import bus_pb2 as pb
 from services.calls import access
 from services.calls.tracing import traced
@@ -76,7 +77,14 @@ def _target(address: str, role: str, process: str, https: bool) -> dict[str, Any
 # --- The server
 
 # The first parts of paths that the setting without_token can open to everybody, with their names in this setting.
-OPEN_BY_SETTING = {"metrics": "metrics", "sd": "metrics", "live": "live", "healthz": "health", "readyz": "health"}
+OPEN_BY_SETTING = {
+    "metrics": "metrics",
+    "sd": "metrics",
+    "live": "live",
+    "healthz": "health",
+    "readyz": "health",
+    "openapi.json": "reflection",
+}
 
 # The largest share of the connections for streams of calls. The others stay free for calls and pages.
 STREAMS_SHARE = 0.5
@@ -115,7 +123,7 @@ class HttpServer:
         self._limits, limits = admission.limits, options.limits
         self._connections = Connections(limits, self._limits.count_refused)
         self._token_required = options.token_required
-        self._router, self._registry = router, registry
+        self._router, self._registry, self._base_maps = router, registry, options.base_maps
         self._live = live = LivePages(router, OpenFeeds(options.feed_limits, self._limits.count_refused))
         self._shutdown = Shutdown()
         most_streams = max(int(limits.connections * STREAMS_SHARE), 1)
@@ -135,7 +143,7 @@ class HttpServer:
         app.add_routes(
             [
                 web.get("/metrics", self._metrics_page),
-                web.get("/sd", self._processes),
+                web.get("/sd", self.processes),
                 web.get("/healthz", self._healthz),
                 web.get("/readyz", self._readyz),
                 web.get("/openapi.json", openapi.openapi),
@@ -144,8 +152,8 @@ class HttpServer:
                 web.get("/live/catalogue", live_markets.catalogue),
                 web.get("/live/zones", self._zones),
                 web.get("/live/past", live.past),
-                web.get("/live/map", options.base_maps.describe),
-                web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", options.base_maps.tile),
+                web.get("/live/map", self._map),
+                web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", self._tile),
                 web.get("/live/decisions/{decision_id}", live.offer),
                 web.get("/me/feed", live.worker_feed),
                 web.get("/session", sign_in.session),
@@ -204,15 +212,18 @@ class HttpServer:
             self._limits.charge_calls(caller)
         cookies.check_origin(request, for_apps=path in methods.CONTRACT_PATHS)
         rule = access.PAGES.get(path)
-        if rule is not None and OPEN_BY_SETTING.get(path.partition("/")[0]) in self._token_required:
+        name = OPEN_BY_SETTING.get(path.partition("/")[0])
+        if rule is not None and name in self._token_required:
             sign_in.check_role(request, rule.all)
+            if name == "metrics" and self._router.market_ids(caller) != self._router.market_ids():
+                raise NotAllowed("NOT_YOUR_MARKET", f"{request.path} covers all markets: use a token for all of them")
         return await handler(request)
 
     async def _metrics_page(self, request: web.Request) -> web.Response:
         body, content_type = await metrics_page(self._registry, request.headers.get("Accept", ""))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
-    async def _processes(self, request: web.Request) -> web.Response:
+    async def processes(self, request: web.Request) -> web.Response:
         """Serve GET /sd: where Prometheus finds the metrics of all processes."""
         return web.json_response(targets(self._router.processes, request))
 
@@ -225,6 +236,12 @@ class HttpServer:
 
     async def _zones(self, request: web.Request) -> web.Response:
         return await live_markets.zones(self._live.market(request))
+
+    async def _map(self, request: web.Request) -> web.Response:
+        return await self._base_maps.describe(self._live.market_id(request), request)
+
+    async def _tile(self, request: web.Request) -> web.Response:
+        return await self._base_maps.tile(self._live.market_id(request), request)
 
 
 def _page_of(resource: web.AbstractResource | None) -> str:

@@ -1,8 +1,8 @@
-"""Choose the market of a call: by its name, by an id in the request, or by the position of the pickup."""
+"""Choose the market of a call among those of its token: by name, by an id in the request, or by the pickup."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -10,14 +10,14 @@ import numpy as np
 import shapely
 from google.protobuf.message import Message
 
-from dispatcher.core.errors import InvalidField, NotFound, NotServed
+from dispatcher.core.errors import InvalidField, NotAllowed, NotFound, NotServed
 from dispatcher.core.formatting import shortened
 from dispatcher.core.ids import market_of_id
 from geo.travel.models import great_circle_m
 from gig.v1 import job_service_pb2 as job_service_pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
-from services.calls.caller import MARKET
+from services.calls.caller import ALL_MARKETS, MARKET, Caller
 
 # Fields with ids of records. Each id begins with the id of its market.
 RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
@@ -58,14 +58,34 @@ def _area(service_area: str | None) -> Any:
     return polygons
 
 
-def market_of(call: Call[Any], markets: Mapping[str, MarketEntry]) -> str:
-    """Return the id of the call's market. If there is only one market, calls need not name it.
+def open_to(caller: Caller, markets: Mapping[str, MarketEntry], wanted: str = "") -> Mapping[str, MarketEntry]:
+    """Return the markets in which the caller's token is valid. A token that names none is valid in the only market.
 
-    Raises NotFound for an unknown market, InvalidField if the call does not say which one it means, and NotServed
-    while no market is known.
+    Raises NotAllowed if there is no such market, or if ``wanted`` names another one.
     """
-    if not markets:
+    if ALL_MARKETS in caller.markets:
+        return markets
+    if not caller.markets:
+        if len(markets) > 1:
+            text = "this server has several markets: get a token that names yours in the claim 'markets'"
+            raise NotAllowed("NOT_YOUR_MARKET", f"{text} (gig token --market)")
+        return markets
+    own = {market_id: markets[market_id] for market_id in caller.markets if market_id in markets}
+    if not own or (wanted and wanted not in caller.markets):
+        where = f"the market {shortened(wanted)!r}" if wanted else "any market of this server"
+        raise NotAllowed("NOT_YOUR_MARKET", f"your token is not valid in {where}; it names {_listed(caller.markets)}")
+    return own
+
+
+def market_of(call: Call[Any], all_markets: Mapping[str, MarketEntry]) -> str:
+    """Return the id of the call's market. If the token is valid in only one market, calls need not name it.
+
+    Raises NotAllowed for a market in which the token is not valid, NotFound for an unknown one, InvalidField if the
+    call does not say which one it means, and NotServed while no market is known.
+    """
+    if not all_markets:
         raise NotServed(call.market)
+    markets = open_to(call.caller, all_markets, call.market)
     if call.market:
         return named(call.market, markets)
     if len(markets) == 1:
@@ -77,7 +97,7 @@ def market_of(call: Call[Any], markets: Mapping[str, MarketEntry]) -> str:
             return market_id
     field, position = _position(call.request)
     if position is None:
-        reason = "this server has several markets" + (", and an address does not choose one" if field else "")
+        reason = "your token is valid in several markets" + (", and an address does not choose one" if field else "")
         if record_ids:
             reason = f"no market has the id {shortened(record_ids[0])!r}"
         raise _ambiguous(MARKET, f"{reason}: name one in the metadata", markets)
@@ -108,11 +128,11 @@ def _at(field: str, latitude: float, longitude: float, markets: Mapping[str, Mar
     raise InvalidField(field, text, "OUTSIDE_ALL_MARKETS")
 
 
-def _ambiguous(field: str, text: str, markets: Sequence[str] | Mapping[str, MarketEntry]) -> InvalidField:
+def _ambiguous(field: str, text: str, markets: Collection[str]) -> InvalidField:
     return InvalidField(field, f"{text} ({_listed(markets)})", "MARKET_REQUIRED")
 
 
-def _listed(markets: Sequence[str] | Mapping[str, MarketEntry]) -> str:
+def _listed(markets: Collection[str]) -> str:
     names = sorted(markets)
     more = f" and {len(names) - MAX_LISTED} more" if len(names) > MAX_LISTED else ""
     return ", ".join(names[:MAX_LISTED]) + more

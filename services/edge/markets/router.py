@@ -8,15 +8,16 @@ from contextlib import aclosing, nullcontext
 from time import monotonic
 from typing import Any
 
-from dispatcher.core.errors import InvalidField, NotFound, NotServed
+from dispatcher.core.errors import DispatchError, InvalidField, NotAllowed, NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.bus import Bus
 from services.calls.call import Call
+from services.calls.caller import Caller
 from services.calls.methods import METHOD_TABLE
 from services.calls.worker import LiveMarket, Outbox
 from services.edge.limits.deadlines import time_limit_s
-from services.edge.markets.choice import market_of, named
+from services.edge.markets.choice import market_of, named, open_to
 from services.edge.markets.metrics import RoutingMetrics
 from services.edge.markets.resumed_connection import ResumedConnection
 
@@ -82,10 +83,10 @@ class Router:
         """
         return ResumedConnection(self._bus, self._market_of(call), call, outbox, self.metrics)
 
-    @property
-    def market_ids(self) -> list[str]:
-        """Return the ids of all markets, sorted."""
-        return sorted(self._bus.directory.markets)
+    def market_ids(self, viewer: Caller | None = None) -> list[str]:
+        """Return the ids of the markets that a viewer may see, sorted; all without a viewer. Raises NotAllowed."""
+        markets = self._bus.directory.markets
+        return sorted(open_to(viewer, markets) if viewer and markets else markets)
 
     @property
     def processes(self) -> Sequence[pb.Presence]:
@@ -101,33 +102,39 @@ class Router:
         """Return for each market whether it accepts calls now, as far as this edge knows."""
         return {market_id: self._bus.live_market(market_id).accepting for market_id in self._bus.directory.markets}
 
-    def market_to_show(self, market_id: str) -> str:
-        """Return the market that a page shows: the named one, or the first if the name is empty.
+    def market_to_show(self, market_id: str, viewer: Caller | None) -> str:
+        """Return the market that a page shows: the named one, or the viewer's first if the name is empty.
 
-        Raises NotFound, and NotServed while the market may be unknown to this edge.
+        Raises NotAllowed, NotFound, and NotServed while the market may be unknown to this edge.
         """
-        directory = self._bus.directory
-        markets = directory.markets
-        if not markets or not (directory.settled or market_id in ("", *markets)):
+        markets = self._bus.directory.markets
+        if not markets:
             raise NotServed(market_id)
-        return named(market_id, markets) if market_id else min(markets)
+        try:
+            own = open_to(viewer, markets, market_id) if viewer else markets
+            return named(market_id, own) if market_id else min(own)
+        except (NotAllowed, NotFound) as error:
+            raise self._unless_unsettled(error, market_id, viewer) from None
 
     def live_market(self, market_id: str) -> LiveMarket:
-        """Return the state of a market that pages show."""
-        return self._bus.live_market(self.market_to_show(market_id))
+        """Return the state that pages show. ``market_id``: from ``market_to_show``."""
+        return self._bus.live_market(market_id)
+
+    def _unless_unsettled(self, error: DispatchError, market_id: str, caller: Caller | None) -> DispatchError:
+        """Return an error about the choice of a market, or NotServed if this edge may yet learn of the right one."""
+        directory = self._bus.directory
+        is_final = isinstance(error, NotAllowed) and caller is not None and caller.markets <= directory.markets.keys()
+        return error if is_final or directory.settled else NotServed(market_id)
 
     def _market_of(self, call: Call[Any]) -> str:
         """Return the market of a call, and count the call.
 
         Raises the errors of market_of. While this edge may not know all markets yet, it raises NotServed instead.
         """
-        directory = self._bus.directory
         try:
-            market_id = market_of(call, directory.markets)
-        except (NotFound, InvalidField):
-            if directory.settled:
-                raise
-            raise NotServed(call.market) from None
+            market_id = market_of(call, self._bus.directory.markets)
+        except (NotAllowed, NotFound, InvalidField) as error:
+            raise self._unless_unsettled(error, call.market, call.caller) from None
         self.metrics.calls[market_id] += 1
         return market_id
 

@@ -26,7 +26,6 @@ from pmtiles.tile import (
     zxy_to_tileid,
 )
 
-from services.edge.http.requests import market_named
 from services.local.roads import street_tiles_of
 from services.runtime.market_settings import settings_of_markets
 from services.runtime.settings import Settings, SettingsError
@@ -169,9 +168,9 @@ class BaseMaps:
     def __init__(self, files: Mapping[str, TileFile]) -> None:
         self._files = files
 
-    async def describe(self, request: web.Request) -> web.Response:
+    async def describe(self, market_id: str, _request: web.Request) -> web.Response:
         """Serve GET /live/map: the path and the properties of the tiles; an empty object without tiles."""
-        tiles = self.tiles_of(market_named(request))
+        tiles = self.tiles_of(market_id)
         if tiles is None:
             return web.json_response({}, headers={"Cache-Control": NO_CACHE})
         shown = {
@@ -183,9 +182,9 @@ class BaseMaps:
         }
         return web.json_response(shown, headers={"Cache-Control": NO_CACHE})
 
-    async def tile(self, request: web.Request) -> web.Response:
+    async def tile(self, market_id: str, request: web.Request) -> web.Response:
         """Serve GET /live/tiles/{version}/{zoom}/{x}/{y}. Respond with 204 if there is no such tile."""
-        tiles, place = self.tiles_of(market_named(request)), request.match_info
+        tiles, place = self.tiles_of(market_id), request.match_info
         if tiles is None or place["version"] != tiles.version:
             raise web.HTTPNotFound(text="the map has changed: load the page again\n")
         content = await asyncio.to_thread(tiles.tile, int(place["zoom"]), int(place["x"]), int(place["y"]))
@@ -199,12 +198,8 @@ class BaseMaps:
         return web.Response(body=content, content_type=tiles.content_type, headers=headers)
 
     def tiles_of(self, market_id: str) -> TileFile | None:
-        """Return the tiles of a market. ``market_id`` may be empty if the server has only one market."""
-        if EVERY_MARKET in self._files:
-            return self._files[EVERY_MARKET]
-        if not market_id and len(self._files) == 1:
-            return next(iter(self._files.values()))
-        return self._files.get(market_id)
+        """Return the tiles of a market."""
+        return self._files.get(EVERY_MARKET) or self._files.get(market_id)
 
 
 def base_maps(settings: Settings) -> BaseMaps:

@@ -15,7 +15,7 @@ from services.calls.worker import LiveMarket
 from services.edge.http.requests import market_named
 from services.edge.markets.router import Router
 from services.edge.pages.live_feed import LiveFeed, OpenFeeds
-from services.edge.pages.sign_in import caller_of, check_role
+from services.edge.pages.sign_in import caller_of, check_role, viewer_of
 
 TEXTS = ("slug", "number", "name", "unit", "text", "formula", "source")
 NO_ZONES = '{"type": "FeatureCollection", "features": []}'
@@ -31,12 +31,16 @@ class LivePages:
         await asyncio.gather(*(feed.stop() for feed in self._feeds.values()))
 
     def market(self, request: web.Request) -> LiveMarket:
-        """Return the state of the market that a page shows. Raises NotFound and NotServed."""
-        return self._router.live_market(market_named(request))
+        """Return the state of the market that a page shows. Raises the errors of ``market_id``."""
+        return self._router.live_market(self.market_id(request))
 
-    async def markets(self, _request: web.Request) -> web.Response:
-        """Serve GET /live/markets: the ids of all markets, sorted."""
-        return web.json_response(self._router.market_ids)
+    def market_id(self, request: web.Request) -> str:
+        """Return the id of the market that a page shows. Raises NotAllowed, NotFound and NotServed."""
+        return self._router.market_to_show(market_named(request), viewer_of(request))
+
+    async def markets(self, request: web.Request) -> web.Response:
+        """Serve GET /live/markets: the ids of the viewer's markets, sorted."""
+        return web.json_response(self._router.market_ids(viewer_of(request)))
 
     async def live_feed(self, request: web.Request) -> web.StreamResponse:
         """Serve GET /live/feed."""
@@ -72,7 +76,7 @@ class LivePages:
 
     def _feed(self, request: web.Request) -> LiveFeed:
         """Return the feed of the request's market. It takes pictures only while it has viewers."""
-        market_id = self._router.market_to_show(market_named(request))
+        market_id = self.market_id(request)
         feed = self._feeds.get(market_id)
         if feed is None:
             feed = self._feeds[market_id] = LiveFeed(self._router.live_market(market_id), self._open_feeds)

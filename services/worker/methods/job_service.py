@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import AsyncIterator, Callable
 from math import ceil
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from dispatcher.core import commands
 from dispatcher.core.errors import MarketUnavailable, NotFound
@@ -27,7 +27,7 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
-from services.calls.caller import COURIER, VENDOR
+from services.calls.caller import CLIENT, COURIER, VENDOR
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.addresses import Addresses
@@ -254,7 +254,7 @@ class JobService:
 
     async def get_job(self, call: Call[job_service_pb.GetJobRequest]) -> job_service_pb.GetJobResponse:
         def response_of(job: job_pb.Job) -> job_service_pb.GetJobResponse:
-            call.authorize(_owner(call, job))
+            call.authorize_party(_parties(job))
             return job_service_pb.GetJobResponse(job=self._with_courier(job))
 
         return await self._read(call.request.job_id, response_of)
@@ -290,7 +290,7 @@ class JobService:
         job_id = call.request.job_id
         with self._watches.watch(job_id) as updates:
             job = await self._read(job_id, self._with_courier)
-            call.authorize(_owner(call, job))
+            call.authorize_party(_parties(job))
             yield job_service_pb.WatchJobResponse(job=job)
             while job.state not in TERMINAL:
                 update = await updates.get()
@@ -312,7 +312,7 @@ class JobService:
     async def get_proof(self, call: Call[job_service_pb.GetProofRequest]) -> job_service_pb.GetProofResponse:
         request, served = call.request, self._served
         job = await self._read(request.job_id, copied)
-        call.authorize(_owner(call, job))
+        call.authorize_party(_parties(job))
         call.report(job.courier_id)
         found = [proof for proof in job.proofs if request.sha256 in ("", proof.sha256)]
         content = (
@@ -370,9 +370,9 @@ def _placed(job: job_pb.Job) -> job_service_pb.PlaceJobResponse:
     return response
 
 
-def _owner(call: Call[Any], job: job_pb.Job) -> str:
-    """Return the person who may read a job in the caller's role: its vendor, its courier, or its client."""
-    return {VENDOR: job.spec.vendor_id, COURIER: job.courier_id}.get(call.caller.role, job.client_id)
+def _parties(job: job_pb.Job) -> dict[str, str]:
+    """Return the people of a job by role."""
+    return {CLIENT: job.client_id, COURIER: job.courier_id, VENDOR: job.spec.vendor_id}
 
 
 def new_job_id(market_id: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -22,7 +23,10 @@ async def client(tmp_path: Path) -> AsyncIterator[TestClient[web.Request, web.Ap
     write_tiles(tmp_path / "city.pmtiles", "openmaptiles")
     maps, application = base_maps(Settings(map_tiles=tmp_path / "city.pmtiles")), web.Application()
     application.add_routes(
-        [web.get("/live/map", maps.describe), web.get("/live/tiles/{version}/{zoom}/{x}/{y}", maps.tile)]
+        [
+            web.get("/live/map", partial(maps.describe, "main")),
+            web.get("/live/tiles/{version}/{zoom}/{x}/{y}", partial(maps.tile, "main")),
+        ]
     )
     async with TestClient(TestServer(application)) as client:
         yield client

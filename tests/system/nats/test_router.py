@@ -15,7 +15,7 @@ from gig.v1 import bus_pb2 as pb
 from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry, MarketService
 from services.calls.call import Call
-from services.calls.caller import CLIENT, Caller
+from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.cluster import directory
 from services.cluster.bus.nats_bus import NatsBus, joined
 from services.edge.markets.router import Router
@@ -24,7 +24,7 @@ from services.runtime.cluster_settings import ClusterSettings
 from tests.support.echo import Echo, Pages
 
 LONG_S = 60.0
-ANNA, REQUEST = Caller(CLIENT, "anna"), job_pb.GetJobRequest(job_id="7")
+ANNA, REQUEST = Caller(CLIENT, "anna", markets=frozenset({ALL_MARKETS})), job_pb.GetJobRequest(job_id="7")
 
 
 def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:

@@ -20,6 +20,8 @@ from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.server import ServerProcess
 from load_tests.research.cities.city import GeneratedCity
+from services.calls.access import PAGES
+from services.calls.caller import bearer
 from tests.system.in_process import serving
 
 CITIES = {"paris": (48.8566, 2.3522), "lyon": (45.764, 4.8357)}
@@ -80,6 +82,33 @@ async def test_calls_find_their_market_by_place_by_id_and_by_name(several: Serve
             await jobs.QuoteJob(quote("q-nowhere", 45.0, 5.5), metadata=anna)
         with pytest.raises(grpc.aio.AioRpcError, match="name one in the metadata"):
             await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=anna)
+
+
+@pytest.mark.parametrize("path", ["/live/zones", "/live/map", "/live/feed", "/me/feed", "/live/past?time=4e9"])
+async def test_an_operator_of_one_market_sees_nothing_of_another(several: ServerProcess, path: str) -> None:
+    async with aiohttp.ClientSession(f"http://127.0.0.1:{several.http_port}") as http:
+        for markets, wanted, status in ((["paris"], "paris", 200), (["paris"], "lyon", 403), ([], "paris", 403)):
+            headers = dict(bearer(several.wallet.issuer.token("operator", "olu", 600, markets), wanted))
+            async with http.get(path, headers=headers) as page:
+                assert page.status == status
+            async with http.post("/gig.v1.OversightService/GetMarket", json={}, headers=headers) as called:
+                assert called.status == status
+
+
+async def test_a_server_that_others_reach_shows_nothing_without_a_token(postgres) -> None:
+    exposed = {"public_url": "https://gig.example.com", "metrics_address": "127.0.0.1:0", "market": ("a", "b")}
+    async with serving(postgres, **exposed) as server, aiohttp.ClientSession() as http:
+
+        async def status(path: str, *markets: str, port: int = server.http_port) -> int:
+            headers = bearer(server.wallet.issuer.token("operator", "olu", 600, markets)) if markets else ()
+            async with http.get(f"http://127.0.0.1:{port}/{path}", headers=dict(headers)) as page:
+                return page.status
+
+        pages = [path for path in PAGES if "{" not in path and not path.startswith("session")]
+        assert {path for path in pages if await status(path) != 401} == {"healthz", "readyz"}
+        for path in ("metrics", "sd"):
+            assert (await status(path, "a"), await status(path, "a", "b")) == (403, 200)
+            assert await status(path, port=server.ports["metrics"]) == 200
 
 
 async def test_each_market_has_its_own_zones(several: ServerProcess) -> None:

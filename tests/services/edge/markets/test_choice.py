@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any
 
 import pytest
@@ -9,14 +10,14 @@ from google.protobuf.message import Message
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.core.errors import InvalidField, NotFound, NotServed
+from dispatcher.core.errors import InvalidField, NotAllowed, NotFound, NotServed
 from dispatcher.core.ids import TOKEN_BYTES, id_of_token, market_of_id
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
-from services.calls.caller import CLIENT, Caller
+from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.edge.markets.choice import market_of
 
 
@@ -35,8 +36,8 @@ MARKETS = {
 TOKEN = bytes(TOKEN_BYTES)
 
 
-def call(request: Message, market: str = "") -> Call[Any]:
-    return Call("Service/Method", Caller(CLIENT, "anna"), request, market=market)
+def call(request: Message, market: str = "", markets: Collection[str] = (ALL_MARKETS,)) -> Call[Any]:
+    return Call("Service/Method", Caller(CLIENT, "anna", markets=frozenset(markets)), request, market=market)
 
 
 def quote(latitude: float, longitude: float) -> job_pb.QuoteJobRequest:
@@ -120,3 +121,26 @@ def test_any_text_as_an_id_names_a_known_market_or_none(text: str) -> None:
     request = job_pb.GetJobRequest(job_id=text.encode("utf-8", "replace").decode())
     with pytest.raises(InvalidField):
         market_of(call(request), MARKETS)
+
+
+NAMES = st.sampled_from([*MARKETS, "rome"])
+
+
+@given(
+    served=st.sets(st.sampled_from([*MARKETS]), min_size=1),
+    claimed=st.sets(NAMES),
+    wanted=NAMES | st.just(""),
+    request=st.sampled_from([quote(48.5, 2.5), quote(45.5, 4.5), job_pb.ListJobsRequest()])
+    | NAMES.map(lambda name: job_pb.GetJobRequest(job_id=id_of_token(name, TOKEN))),
+)
+def test_a_call_reaches_only_markets_that_its_token_names(served, claimed, wanted, request) -> None:
+    valid_in = served & claimed if claimed or len(served) > 1 else served
+    try:
+        reached = market_of(call(request, wanted, claimed), {name: MARKETS[name] for name in served})
+    except NotAllowed:
+        assert not valid_in or (wanted and wanted not in claimed)
+    except (NotFound, InvalidField):
+        assert wanted not in valid_in if wanted else len(valid_in) > 1
+    else:
+        assert reached in valid_in
+        assert wanted in ("", reached)

@@ -13,7 +13,7 @@ from dispatcher.core.errors import NotServed
 from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry, MarketService, MemoryBus
 from services.calls.call import Call
-from services.calls.caller import CLIENT, Caller
+from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.calls.methods import METHOD_TABLE
 from services.edge.admit import AdmissionControl, Origin
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
@@ -25,7 +25,7 @@ from services.edge.markets.router import Router
 from services.edge.serve import ContractMethod
 from tests.support.echo import Echo, Pages
 
-ANNA, REQUEST = Caller(CLIENT, "anna"), job_pb.GetJobRequest(job_id="7")
+ANNA, REQUEST = Caller(CLIENT, "anna", markets=frozenset({ALL_MARKETS})), job_pb.GetJobRequest(job_id="7")
 
 
 def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:
