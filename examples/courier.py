@@ -4,7 +4,7 @@ Start a server (`gig serve`), then this program, and then a client (`rider.py`):
 
     TOKEN=$(gig token courier bo) python courier.py
 
-If the server has several markets, name one: MARKET=paris.
+If the token names several markets, name one: MARKET=paris.
 """
 
 import os

@@ -4,7 +4,7 @@ Start a server (`gig serve`), a courier (`courier.py`) and then this program:
 
     TOKEN=$(gig token client ann) python rider.py
 
-If the server has several markets, name one: MARKET=paris.
+If the token names several markets, name one: MARKET=paris.
 """
 
 import os

@@ -5,7 +5,7 @@ Start a server (`gig serve`), then this program with a token for each person:
     export RIDER_TOKEN=$(gig token client ann) COURIER_TOKEN=$(gig token courier bo)
     python stops.py
 
-If the server has several markets, name one: MARKET=paris.
+If the token names several markets, name one: MARKET=paris.
 """
 
 import os

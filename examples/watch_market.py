@@ -4,7 +4,7 @@ Run it from a timer. Exit code 1 means that something needs attention:
 
     TOKEN=$(gig token operator olu) python watch_market.py
 
-If the server has several markets, name one: MARKET=paris.
+If the token names several markets, name one: MARKET=paris.
 """
 
 import os

@@ -74,12 +74,17 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: webhooks-to-endpoints
+  # Webhooks reach their endpoints, and edges the identity provider.
+  name: to-the-internet
 spec:
   podSelector:
-    matchLabels:
-      app.kubernetes.io/name: gig-dispatch
-      app.kubernetes.io/component: webhooks
+    matchExpressions:
+      - key: app.kubernetes.io/name
+        operator: In
+        values: [gig-dispatch]
+      - key: app.kubernetes.io/component
+        operator: In
+        values: [edge, webhooks]
   policyTypes: [Egress]
   egress:
     - to:

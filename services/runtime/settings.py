@@ -6,7 +6,6 @@ Options take precedence over GIG_ environment variables, variables over a TOML f
 from __future__ import annotations
 
 import difflib
-import ipaddress
 import os
 import re
 import tomllib
@@ -210,8 +209,7 @@ def is_protected_url(url: str) -> bool:
         parts = URL(url)
         if parts.scheme == "https":
             return bool(parts.host)
-        host = parts.host or ""
-        return parts.scheme == "http" and (host == "localhost" or ipaddress.ip_address(host).is_loopback)
+        return parts.scheme == "http" and is_local(f"{parts.host}:0")
     except ValueError:
         return False
 
