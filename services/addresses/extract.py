@@ -23,9 +23,10 @@ from scipy.sparse.csgraph import connected_components
 from scipy.spatial import KDTree
 
 from geo.travel.models import StraightLine
+from geo.units import Point
 from gig.v1 import job_service_pb2 as pb
 from services.addresses.index import TABLES, file_of
-from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Point
+from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET
 from services.addresses.words import joined, words_of
 
 # Classes of settlements, the largest first, and the metres for which each usually reaches.

@@ -14,7 +14,8 @@ from geopy.exc import GeopyError
 from yarl import URL
 
 from dispatcher.core.errors import MarketUnavailable
-from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate, Point
+from geo.units import Point
+from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate
 
 log = logging.getLogger(__name__)
 # It logs each URL, and the body of each error. Both hold what people search for.

@@ -20,7 +20,9 @@ import asyncpg
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import DATABASE_ERRORS, query
-from services.addresses.ranking import HOUSE, LOCALITY, STREET, Candidate, Point, difference, metres_between
+from geo.travel.models import one_great_circle_m
+from geo.units import Point
+from services.addresses.ranking import HOUSE, LOCALITY, STREET, Candidate, difference
 from services.addresses.words import FILLERS, STREET_TYPES, digits_of, joined, synonyms, words_of
 from services.runtime.logs import redact_error
 
@@ -135,7 +137,8 @@ class AddressIndex:
         rows = await self._fetch("addresses_near", await self._index_id(), *point, north, east)
 
         def order(candidate: Candidate) -> tuple[float, bool]:
-            return metres_between(point, candidate.point) + HANDICAP_M.get(candidate.kind, 0.0), candidate.kind == HOUSE
+            metres = one_great_circle_m(*point, *candidate.point)
+            return metres + HANDICAP_M.get(candidate.kind, 0.0), candidate.kind == HOUSE
 
         return min(map(_candidate, rows), key=order, default=None)
 

@@ -7,9 +7,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-import numpy as np
-
-from geo.travel.models import great_circle_m
+from geo.travel.models import one_great_circle_m
+from geo.units import Point
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.addresses.words import FILLERS, STREET_TYPES, digits_of, joined, one_error_apart, synonyms, words_of
@@ -20,9 +19,6 @@ HOUSE, STREET, PLACE, LOCALITY = (
     pb.ADDRESS_KIND_PLACE,
     pb.ADDRESS_KIND_LOCALITY,
 )
-# Latitude and longitude in degrees.
-Point = tuple[float, float]
-
 # Costs of differences between a text and a candidate. A missing house costs less than a typing error or another area,
 # so that the right street without that house prevents a clear match with a house elsewhere.
 FILLER, IN_AREA, OMITTED_TYPE, UNFINISHED, UNKNOWN_NUMBER, OMITTED_WORD = 0.05, 0.1, 0.2, 0.25, 0.3, 0.35
@@ -96,7 +92,7 @@ def ranked(text: str, candidates: Iterable[Candidate], served: Iterable[bool], f
         matches.append(replace(best, is_served=is_served))
 
     def order(match: Match) -> tuple[float, bool]:
-        kilometres = 0.0 if focus is None else metres_between(focus, match.candidate.point) / 1000
+        kilometres = 0.0 if focus is None else one_great_circle_m(*focus, *match.candidate.point) / 1000
         cost = match.cost + DISTANCE * math.log1p(kilometres) + (0.0 if match.is_served else OUTSIDE)
         return cost, match.candidate.kind != LOCALITY
 
@@ -109,14 +105,10 @@ def clear_match(matches: Sequence[Match]) -> Candidate | None:
     best = [match for match in matches if match.cost == least]
     best = [match for match in best if match.is_served] or best
     is_clear = all(
-        match.is_complete and metres_between(best[0].candidate.point, match.candidate.point) <= SAME_PLACE_M
+        match.is_complete and one_great_circle_m(*best[0].candidate.point, *match.candidate.point) <= SAME_PLACE_M
         for match in best
     )
     return best[0].candidate if best and is_clear else None
-
-
-def metres_between(one: Point, other: Point) -> float:
-    return float(great_circle_m(*np.array([*one, *other])))
 
 
 def _match(typed: list[str], candidate: Candidate, name: str) -> Match:
