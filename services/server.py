@@ -10,6 +10,7 @@ import asyncpg
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.messages import copied
+from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import markets, open_pool
 from dispatcher.market import Market, queries
@@ -88,10 +89,13 @@ class Server:
         configs, edge = market_configs(by_market.values()), edge_config(self._settings)
         dsn = self._settings.database_url or self._start_postgres()
         try:
-            pool = await open_pool(dsn, CONNECTIONS)
+            database = Connector(dsn)
+            pool = await open_pool(database, CONNECTIONS)
             try:
                 registry = process_registry()
                 served = Markets(self._settings, configs, pool, dsn, registry)
+                if self._postgres is None:
+                    served.supervision.start(database.watch())
                 try:
                     await self._serve(served, by_market, edge, registry, pool, stop)
                 finally:

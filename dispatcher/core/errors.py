@@ -148,6 +148,13 @@ class StaleWriter(MarketUnavailable):
         super().__init__("STALE_WRITER", f"another process has taken over market {market_id!r}", market_id=market_id)
 
 
+class LogRewound(MarketUnavailable):
+    """The log lacks what this process has written, after a failover or a restore. It must load the market again."""
+
+    def __init__(self, market_id: str) -> None:
+        super().__init__("LOG_UNAVAILABLE", f"the database has gone back to an earlier state of market {market_id!r}")
+
+
 class MarketHeld(DispatchError):
     """Another process holds the market's lock."""
 

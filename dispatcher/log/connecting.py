@@ -1,15 +1,22 @@
-"""Connect to the first usable host of a database URL, and check that connections keep their session."""
+"""Connect to the present primary among the hosts of a database URL, and check that connections keep their session."""
 
 from __future__ import annotations
 
+import asyncio
+import errno
+import logging
 import re
 import secrets
+from dataclasses import dataclass
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import asyncpg
 from asyncpg.exceptions import TargetServerAttributeNotMatched
 
-from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.sql import DATABASE_ERRORS, query
+
+log = logging.getLogger(__name__)
 
 # Connection timeout per host if the URL has several, so that a dead machine delays a failover only a little.
 HOST_LIMIT_S = 2.0
@@ -17,6 +24,14 @@ HOST_LIMIT_S = 2.0
 LIMIT_S = 20.0
 # How many times ``check_sessions`` looks for its own lock: a pooler can alternate between server connections.
 LOOKS = 2
+# Seconds between two questions to each host about its timeline.
+WATCH_EVERY_S = 0.5
+# SQLSTATE classes of a database, or a pooler, that does not let this user read the timeline.
+NOT_SHOWN = ("0A", "26", "42", "55")
+REPLACED = (
+    "this primary was replaced by a promoted replica, and is not used: stop it, or make it a replica. To go back to it "
+    "on purpose, stop all servers, workers and feeds, and then start them"
+)
 
 
 def urls_of_hosts(url: str) -> list[str]:
@@ -25,30 +40,137 @@ def urls_of_hosts(url: str) -> list[str]:
     return [f"{found[1]}{host}{found[3]}" for host in found[2].split(",")] if found else [url]
 
 
-class Connector:
-    """Connects to the first host of a URL that responds and has the wanted ``target_session_attrs``.
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """One history of a database. ``system``: the id that a primary shares with its replicas.
 
-    Each connection first tries the host that worked last.
+    ``number``: PostgreSQL's number of the timeline. Each promotion of a replica raises it.
+    """
+
+    system: int
+    number: int
+
+
+class Connector:
+    """Connects to a host of a URL that responds, has the wanted ``target_session_attrs``, and was not replaced.
+
+    A primary was replaced if its database has a newer timeline. It may still accept writes, but they would be lost.
+    Each connection first tries the primary that worked last. ``timeline``: that of this primary, if known.
     """
 
     def __init__(self, url: str) -> None:
         self._urls = urls_of_hosts(url)
         self._limit_s = LIMIT_S if len(self._urls) == 1 else HOST_LIMIT_S
+        self.timeline: Timeline | None = None
+        # By host: its timeline, or None if it is a replica or does not respond.
+        self._seen: dict[str, Timeline | None] = {}
+        # By system: the number of its newest timeline.
+        self._newest: dict[int, int] = {}
+        self._open: WeakKeyDictionary[asyncpg.Connection, Timeline] = WeakKeyDictionary()
+        # The time limits of the connections that are being opened, with their hosts.
+        self._attempts: dict[asyncio.Timeout, str] = {}
+        self._shows_timelines = True
 
     async def connect(self, **options: Any) -> asyncpg.Connection:
         """Return a connection. ``options``: those of asyncpg.connect. Raises the error of the last host."""
+        if len(self._urls) > 1 and not self._seen:
+            await asyncio.gather(*map(self._look_at, self._urls))
         failure: Exception = OSError("the URL of the database names no host")
         for url in tuple(self._urls):
             try:
-                connection = await asyncpg.connect(url, **({"timeout": self._limit_s} | options))
+                connection, timeline = await self._connect_to(url, **options)
             except TargetServerAttributeNotMatched as error:
                 failure = ConnectionError(str(error))
             except DATABASE_ERRORS as error:
                 failure = error
             else:
-                self._urls.sort(key=lambda other: other != url)
-                return connection
+                if not self._is_replaced(timeline):
+                    self._urls.sort(key=lambda other: other != url)
+                    if timeline is not None:
+                        self._open[connection] = self.timeline = timeline
+                    return connection
+                connection.terminate()
+                failure = ConnectionRefusedError(errno.ECONNREFUSED, REPLACED)
         raise failure
+
+    async def watch(self) -> None:
+        """Notice each promotion at once, also if the old primary hangs or keeps working. Run until cancelled."""
+        await asyncio.gather(*map(self._watch, self._urls))
+
+    def note_timeline(self, timeline: Timeline) -> None:
+        """Learn that a timeline exists. End the connections to earlier ones, and refuse them from now on."""
+        known = self._newest.setdefault(timeline.system, timeline.number)
+        if timeline.number <= known:
+            return
+        self._newest[timeline.system] = timeline.number
+        log.warning("A replica of the database was promoted: timeline %d replaces %d", timeline.number, known)
+        for connection, used in list(self._open.items()):
+            if self._is_replaced(used):
+                connection.terminate()
+        for attempt, url in self._attempts.items():
+            if self._seen.get(url) != timeline and not attempt.expired():
+                attempt.reschedule(0)  # its host may hang
+
+    def _is_replaced(self, timeline: Timeline | None) -> bool:
+        return timeline is not None and timeline.number < self._newest[timeline.system]
+
+    async def _connect_to(self, url: str, **options: Any) -> tuple[asyncpg.Connection, Timeline | None]:
+        async with asyncio.timeout(self._limit_s) as attempt:
+            self._attempts[attempt] = url
+            try:
+                connection = await asyncpg.connect(url, **options)
+                try:
+                    return connection, await self._ask(url, connection)
+                except BaseException:  # also if the time is up
+                    connection.terminate()
+                    raise
+            finally:
+                del self._attempts[attempt]
+
+    async def _ask(self, url: str, connection: asyncpg.Connection) -> Timeline | None:
+        """Return the timeline of a host, and note it. A replica has none."""
+        row = None
+        try:
+            if self._shows_timelines:
+                row = await connection.fetchrow(query("timeline"), timeout=self._limit_s)
+        except asyncpg.PostgresError as error:
+            if str(error.sqlstate)[:2] not in NOT_SHOWN:
+                raise
+            self._shows_timelines = False
+            log.warning("The database does not show its timeline, so a replaced primary is not noticed: %s", error)
+        timeline = None if row is None else Timeline(*row)
+        self._note_host(url, timeline)
+        return timeline
+
+    def _note_host(self, url: str, timeline: Timeline | None) -> None:
+        """Note what a host is now, and prefer the primaries that were not replaced."""
+        before, self._seen[url] = self._seen.get(url), timeline
+        if timeline is not None:
+            self.note_timeline(timeline)
+        if timeline != before and self._is_replaced(timeline):
+            log.warning("%s: %s", url.rpartition("@")[2].partition("?")[0], REPLACED)
+        usable = [url for url in self._urls if self._seen.get(url) and not self._is_replaced(self._seen[url])]
+        if usable:
+            self._urls.sort(key=lambda other: other != usable[0])
+            self.timeline = self._seen[usable[0]]
+
+    async def _look_at(self, url: str, *, keep_looking: bool = False) -> None:
+        """Note what a host is. ``keep_looking``: repeat that until the host fails."""
+        try:
+            connection, _ = await self._connect_to(url, target_session_attrs="any")
+            try:
+                while keep_looking and self._shows_timelines:
+                    await asyncio.sleep(WATCH_EVERY_S)
+                    await self._ask(url, connection)
+            finally:
+                connection.terminate()
+        except DATABASE_ERRORS:
+            self._note_host(url, None)
+
+    async def _watch(self, url: str) -> None:
+        while self._shows_timelines:
+            await self._look_at(url, keep_looking=True)
+            await asyncio.sleep(WATCH_EVERY_S)
 
     async def pool(self, **options: Any) -> asyncpg.Pool:
         """Return a pool of such connections. ``options``: those of asyncpg.create_pool.

@@ -104,14 +104,13 @@ class MarketLock:
         self._signalled.clear()
 
     async def check(self) -> None:
-        """Raise StaleWriter if another process has acquired the market."""
+        """Raise StaleWriter if another process has acquired the market, and LogRewound."""
         store = self._store
         while not store.acquiring:
-            claim, epoch = self._claim, store.epoch
+            claim, epoch, written = self._claim, store.epoch, store.last_sequence
             rows = await self._fetch("epochs", [store.market_id])
             if store.epoch == epoch and not store.acquiring:
-                if [row["epoch"] for row in rows] != [epoch]:
-                    raise StaleWriter(store.market_id)
+                store.check_end(rows, written)
                 self._confirm(claim)
                 return
 
@@ -178,7 +177,7 @@ class MarketLock:
     async def _fence(self, only_epoch: int | None) -> None:
         """Begin an epoch, so that the holder cannot write."""
         if only_epoch is None:
-            (row,) = await self._fetch_past_silent("acquire", self._store.market_id)
+            (row,) = await self._fetch_past_silent("acquire", self._store.market_id, self._store.known.epoch)
             if row["epoch"] <= 0:
                 raise RestoreUnfinished(self._store.market_id)
         elif not await self._fetch_past_silent("acquire_after", self._store.market_id, only_epoch):

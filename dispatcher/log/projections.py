@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-import asyncpg
-
 from dispatcher.core.complete import complete
-from dispatcher.core.errors import TablesBehind
+from dispatcher.core.errors import LogRewound, TablesBehind
 from dispatcher.core.events import WITH_POSTINGS, Use, bodies_for, paid_for, people_of_access
 from dispatcher.core.times import event_occurred_us, span
 from dispatcher.explain.index import decisions_of
 from dispatcher.explain.timeline.subjects import jobs_in_history, people_in_history, texts_of, words_in
 from dispatcher.log.sql import Connection, query, short_transaction
+from dispatcher.log.store import LogStore
 from dispatcher.money.ledger import WORKERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -141,9 +141,8 @@ _ROWS: dict[str, Callable[[Rows, int, Any, int], None]] = complete(
 class Projections:
     """Writes rows, and in the same transaction the sequence up to which the tables follow the log."""
 
-    def __init__(self, pool: asyncpg.Pool, market_id: str) -> None:
-        self._pool = pool
-        self._market_id = market_id
+    def __init__(self, store: LogStore) -> None:
+        self._store, self._pool, self._market_id = store, store.pool, store.market_id
         self.sequence = 0
 
     async def load(self) -> int:
@@ -159,14 +158,16 @@ class Projections:
         """Write rows and the sequence up to which the tables follow the log. Safe to repeat after a lost connection.
 
         ``complete_until``: the sequence up to which no rows are missing; by default ``rows.sequence``.
-        Raises TablesBehind if the database has lost earlier rows in a crash.
+        Raises TablesBehind if the database has lost earlier rows or these events, and StaleWriter.
         """
         sequence = rows.sequence if complete_until is None else complete_until
         # No need to wait for the disk: the sequence shows whether a crash has lost the rows.
         settings = "SET LOCAL synchronous_commit = off" if sequence >= rows.sequence else ""
         async with short_transaction(self._pool, settings) as connection:
-            advanced = await connection.execute(query("advance_projection"), self._market_id, sequence, self.sequence)
-            if advanced != "UPDATE 1":
+            arguments = self._market_id, sequence, self.sequence, self._store.epoch, rows.sequence
+            if await connection.execute(query("advance_projection"), *arguments) != "UPDATE 1":
+                with suppress(LogRewound):
+                    self._store.check_end(await connection.fetch(query("epochs"), [self._market_id]), rows.sequence)
                 raise TablesBehind(self._market_id, self.sequence)
             await self._insert(connection, "project_jobs", _job_rows(rows))
             await self._insert(connection, "project_clients", [(name,) for name in sorted(rows.clients)])

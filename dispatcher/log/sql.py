@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import cache
 from importlib import resources
 from typing import Any, TypeAlias
@@ -53,6 +53,27 @@ async def short_transaction(pool: asyncpg.Pool, settings: str = "") -> AsyncIter
     async with pool.acquire() as connection, connection.transaction():
         await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'; {settings}")
         yield connection
+
+
+@asynccontextmanager
+async def replicated(connection: Connection) -> AsyncIterator[None]:
+    """Raise QueryCanceledError after the block if a commit in it did not wait for the synchronous replicas.
+
+    If somebody cancels that wait, PostgreSQL reports success and only adds a warning.
+    """
+    warnings: list[bool] = []
+
+    def note(_connection: object, message: Any) -> None:
+        warnings.append(message.server_source_function == "SyncRepWaitForLSN")
+
+    connection.add_log_listener(note)
+    try:
+        yield
+    finally:
+        with suppress(asyncpg.InterfaceError):  # the connection has ended
+            connection.remove_log_listener(note)
+    if any(warnings):
+        raise asyncpg.QueryCanceledError("the wait for the synchronous replica was cancelled")
 
 
 async def begin_rewriting(connection: Connection, market_id: str) -> None:

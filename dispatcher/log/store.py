@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import zlib
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -13,13 +14,23 @@ from typing import Any
 import asyncpg
 from google.protobuf.message import DecodeError
 
-from dispatcher.core.errors import DamagedLog, NewerLog, NotFound, RestoreUnfinished, StaleWriter, WrongState
+from dispatcher.core.errors import (
+    DamagedLog,
+    LogRewound,
+    NewerLog,
+    NotFound,
+    RestoreUnfinished,
+    StaleWriter,
+    WrongState,
+)
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
 from dispatcher.log.files import NEWER_VERSION, violation_of
-from dispatcher.log.sql import Connection, Database, migrations, only_row, query
+from dispatcher.log.sql import Connection, Database, migrations, only_row, query, replicated
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
+
+log = logging.getLogger(__name__)
 
 # Key of the lock for migrations: any constant that all processes share.
 MIGRATION_LOCK = 7_164_190_001
@@ -44,13 +55,18 @@ APPLICATION = "gig"
 # Events of one market in one query of ``read_news``.
 NEWS_BATCH = 500
 
+LOST = (
+    "market %r has lost %d acknowledged events, %d to %d: the database has gone back to an earlier state, by a "
+    "failover or a restore. The market continues without them. To lose none in a failover, replicate synchronously"
+)
 
-async def open_pool(dsn: str, size: int = 5) -> asyncpg.Pool:
+
+async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
     """Return a pool of connections to the database, after migrating it to the current schema.
 
     Raises ClientConfigurationError for a pooler in transaction mode.
     """
-    connector = Connector(dsn)
+    connector = Connector(dsn) if isinstance(dsn, str) else dsn
     connection = await connector.connect(command_timeout=MIGRATION_LIMIT_S)
     try:
         await check_sessions(connection, connector)
@@ -156,12 +172,29 @@ class LogReader:
         return market, zlib.decompress(row["measures"]).decode()
 
 
+@dataclass(slots=True)
+class KnownEnd:
+    """The latest writer of a log that this process knows of, and the last event that it has acknowledged.
+
+    A failover or a restore can take both from the database. ``lost``: how many acknowledged events the log lacked when
+    this process acquired it, until the market has recorded that.
+    """
+
+    epoch: int = 0
+    sequence: int = 0
+    lost: int = 0
+
+    def note(self, epoch: int, sequence: int) -> None:
+        """Learn how far a writer has written."""
+        self.epoch, self.sequence = max((self.epoch, self.sequence), (epoch, sequence))
+
+
 class LogStore(LogReader):
     """The log of one market. It is read-only until ``acquire`` makes this process the writer."""
 
-    def __init__(self, pool: asyncpg.Pool, market_id: str) -> None:
+    def __init__(self, pool: asyncpg.Pool, market_id: str, known: KnownEnd | None = None) -> None:
         super().__init__(pool, market_id)
-        self.pool = pool
+        self.pool, self.known = pool, known or KnownEnd()
         self.epoch = 0
         self.last_sequence = 0
         # True during ``acquire``, when the epoch in the database can be ahead of this one.
@@ -172,11 +205,17 @@ class LogStore(LogReader):
         await self._begin_epoch()
         if self.epoch <= 0:
             raise RestoreUnfinished(self.market_id)
+        if (lost := self.known.sequence - self.last_sequence) > 0:
+            log.error(LOST, self.market_id, lost, self.last_sequence + 1, self.known.sequence)
+            self.known.lost += lost
+        self.known.note(self.epoch, self.last_sequence)
 
     async def _begin_epoch(self) -> None:
         self.acquiring = True
         try:
-            row = await only_row(self.pool, "acquire", self.market_id)
+            # Once this write is replicated, so are all earlier ones, even those whose writer gave up waiting.
+            async with self.pool.acquire() as connection, replicated(connection):
+                row = await only_row(connection, "acquire", self.market_id, self.known.epoch)
             self.epoch, self.last_sequence = row["epoch"], row["last_sequence"]
         finally:
             self.acquiring = False
@@ -205,10 +244,15 @@ class LogStore(LogReader):
     ) -> None:
         """Append events durably; with a ``connection``, as part of its transaction.
 
-        Raises StaleWriter if another process has acquired the market.
+        Raises StaleWriter if another process has acquired the market, and LogRewound.
         """
+        if connection is None:
+            async with self.pool.acquire() as own, replicated(own):
+                await self.append(events, own)
+            self.known.note(self.epoch, self.last_sequence)
+            return
         first, last = events[0].sequence, events[-1].sequence
-        status = await (connection or self.pool).execute(
+        status = await connection.execute(
             query("append"),
             self.market_id,
             self.epoch,
@@ -218,8 +262,19 @@ class LogStore(LogReader):
             [event.SerializeToString() for event in events],
         )
         if status != f"INSERT 0 {len(events)}":
+            self.check_end(await connection.fetch(query("epochs"), [self.market_id]), self.last_sequence)
             raise StaleWriter(self.market_id)
         self.last_sequence = last
+
+    def check_end(self, rows: Sequence[asyncpg.Record], written: int) -> None:
+        """Raise StaleWriter if the log has a later writer, and LogRewound if it lacks this epoch or event ``written``.
+
+        ``rows``: the result of queries/epochs.sql for this market.
+        """
+        if not rows or rows[0]["epoch"] > self.epoch:
+            raise StaleWriter(self.market_id)
+        if rows[0]["epoch"] < self.epoch or rows[0]["last_sequence"] < written:
+            raise LogRewound(self.market_id)
 
     @asynccontextmanager
     async def as_of_now(self) -> AsyncIterator[LogReader]:

@@ -103,7 +103,7 @@ async def _store(folder: Path, log: list[events_pb.Event], tail: int) -> None:
         await store.acquire()
         for start in range(len(log) - tail, len(log), 5_000):
             await store.append(log[start : start + 5_000])
-        projections = Projections(pool, MARKET)
+        projections = Projections(store)
         assert await projections.load() == len(log) - tail
         await pool.close()
     finally:

@@ -59,6 +59,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
         errors.NotServed: grpc.StatusCode.UNAVAILABLE,
         errors.TablesBehind: grpc.StatusCode.UNAVAILABLE,
         errors.StaleWriter: grpc.StatusCode.UNAVAILABLE,
+        errors.LogRewound: grpc.StatusCode.UNAVAILABLE,
     },
     errors.CONDITIONS,
     "gRPC status of errors",

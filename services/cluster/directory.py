@@ -167,11 +167,6 @@ async def _put(bucket: KeyValue, entry: MarketEntry) -> None:
         else:
             revision = stored.revision or 0
             if stored.value and json.loads(stored.value)["epoch"] > entry.epoch:
-                log.warning(
-                    "the directory has a later entry of market %r. If it comes from another database, "
-                    "stop the workers of this market, run gig cluster forget, and start them again",
-                    entry.market_id,
-                )
                 return
         try:
             await bucket.update(key, value, last=revision)

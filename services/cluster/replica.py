@@ -14,8 +14,9 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from dispatcher.core.errors import DispatchError, MarketHeld
+from dispatcher.core.errors import DispatchError, MarketHeld, StaleWriter
 from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.store import LogStore
 from gig.v1 import bus_pb2 as pb
 from services.calls.bus import MarketService
 from services.cluster.bus.nats_bus import NatsBus
@@ -72,7 +73,7 @@ class ReplicaMetrics(Collector):
             "gig_market_replicas", "1 for each market of this worker, by state", labels=["market", "state"]
         )
         epochs = GaugeMetricFamily(
-            "gig_market_epoch", "Number of the writer of the market's log that this worker is", labels=["market"]
+            "gig_market_epoch", "The term in which this worker writes the market's log", labels=["market"]
         )
         for one in self._presence.markets:
             states.add_metric([one.market_id, _name_of(one.state)], 1)
@@ -103,6 +104,8 @@ class Replica:
         self._hand_overs = metrics.hand_overs.labels(config.market_id)
         self.market_id = config.market_id
         self._served: MarketOnBus | None = None
+        # The log as this worker writes it, or last wrote it. Each load of the market begins a new epoch.
+        self._store: LogStore | None = None
         self._standing_by: asyncio.Task[None] | None = None
         # The task that hands the market over or gives it up.
         self._leaving: asyncio.Task[float] | None = None
@@ -198,8 +201,19 @@ class Replica:
         if self._standing_by is not None:
             self._standing_by.cancel()
 
+    def announce_progress(self) -> None:
+        """Let other workers know how far this one has written, so that they notice if the database loses events."""
+        if (entry := self._bus.directory.markets.get(self.market_id)) is not None:
+            self._markets.known_end(self.market_id).note(entry.epoch, 0)  # the next epoch must replace this entry
+        if (store := self._store) is not None:
+            sequence = store.known.sequence if store.known.epoch == store.epoch else 0
+            self._bus.heartbeat.set_progress(self.market_id, store.epoch, sequence)
+
     def note_served(self, epoch: int) -> None:
-        """Notice that another worker serves the market."""
+        """Notice that another worker serves the market. If its epoch is later, stop serving it."""
+        runtime = self._markets.runtimes.get(self.market_id)
+        if runtime is not None and epoch > runtime.host.database.store.epoch:
+            runtime.host.supervision.fail(StaleWriter(self.market_id))
         if epoch > self._epoch:
             self._epoch = epoch
             self._epoch_changed.set()
@@ -264,7 +278,7 @@ class Replica:
             log.warning("market %r cannot be served yet: %s", self.market_id, redact_error(error))
             return
         self._takeovers.observe(monotonic() - runtime.began_s)
-        self._served, self._epoch = served, entry.epoch
+        self._served, self._epoch, self._store = served, entry.epoch, runtime.host.database.store
         self.settled.set()
         log.info("serving market %r", self.market_id)
         runtime.host.supervision.lost.add_done_callback(lambda _lost: self._lose(served, entry.epoch))

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from time import monotonic
 
+from dispatcher.log.connecting import Connector, Timeline
 from dispatcher.log.store import open_pool
 from gig.v1 import bus_pb2 as pb
 from services.cluster.bus import subjects
@@ -37,6 +38,7 @@ SUCCESSOR_LIMIT_S = 10.0
 ROLE = "worker"
 # Connections to the database: one for the locks, some for the logs and the tables, and one for each call that reads.
 CONNECTIONS = 12
+OTHER_DATABASE = "market %r is served from another database, by %s: this worker waits until that one stops"
 
 
 class Worker:
@@ -47,14 +49,17 @@ class Worker:
         bus: NatsBus,
         worker_id: str,
         metrics: ReplicaMetrics,
+        database: Connector,
     ) -> None:
-        self._markets, self._bus, self._worker_id = markets, bus, worker_id
+        self._markets, self._bus, self._worker_id, self._database = markets, bus, worker_id, database
         self._replicas = {config.market_id: Replica(config, markets, bus, worker_id, metrics) for config in configs}
         self._tasks: list[asyncio.Task[None]] = []
         # A clock that advances only while this worker can receive heartbeats, so its own stalls never count against
         # others.
         self._listened_s = 0.0
         self._others = Peers(lambda: self._listened_s, HUNG_S)
+        # By market: the last worker that was seen to serve it from another database.
+        self._elsewhere: dict[str, str] = {}
 
     @property
     def ready(self) -> bool:
@@ -70,7 +75,8 @@ class Worker:
         )
         announcing = announce_new_zones(self._markets.runtimes, self._bus.directory, self._worker_id)
         replicas = (replica.run() for replica in self._replicas.values())
-        work = [announcing, self._watch_bus(), self._watch_database(), self._watch_others(), *replicas]
+        watching = self._watch_bus(), self._watch_database(), self._watch_others(), self._database.watch()
+        work = [announcing, self._announce_progress(), *watching, *replicas]
         self._tasks = [self._markets.supervision.start(part) for part in work]
 
     async def stop(self) -> None:
@@ -117,14 +123,32 @@ class Worker:
         if presence.process_id == self._worker_id:
             return
         self._others.add(presence)
+        theirs, own = Timeline(presence.database_system, presence.database_timeline), self._database.timeline
         for one in presence.markets:
             replica = self._replicas.get(one.market_id)
             if replica is None:
                 continue
+            self._database.note_timeline(theirs)
+            self._markets.known_end(one.market_id).note(one.epoch, one.sequence)
             if one.state == pb.MARKET_STATE_SERVING:
                 replica.note_served(one.epoch)
+                if own is not None and theirs.system not in (0, own.system) and not replica.serving:
+                    replica.hold_back()  # the lock in this worker's database would not keep the other worker out
+                    if self._elsewhere.get(one.market_id) != presence.process_id:
+                        log.warning(OTHER_DATABASE, one.market_id, presence.process_id)
+                    self._elsewhere[one.market_id] = presence.process_id
             elif one.state == pb.MARKET_STATE_GIVEN_UP:
                 replica.note_given_up(one.epoch)
+
+    async def _announce_progress(self) -> None:
+        """Keep the heartbeat up to date with the database that this worker uses, and with what it has written."""
+        presence = self._bus.heartbeat.presence
+        while True:
+            if (timeline := self._database.timeline) is not None:
+                presence.database_system, presence.database_timeline = timeline.system, timeline.number
+            for replica in self._replicas.values():
+                replica.announce_progress()
+            await asyncio.sleep(CHECK_EVERY_S)
 
     async def _watch_others(self) -> None:
         """Take over the markets of workers that hang. They keep their locks, because their connections stay open."""
@@ -187,13 +211,14 @@ async def run_worker(settings: ClusterSettings) -> None:
     stop = stop_event()
     configs = market_configs(settings_of_markets(settings).values())
     registry, worker_id = process_registry(), settings.process_name
-    pool = await open_pool(settings.database_url, CONNECTIONS)
+    database = Connector(settings.database_url)
+    pool = await open_pool(database, CONNECTIONS)
     markets = Markets(settings, (), pool, settings.database_url, registry, may_be_empty=True)
     try:
         async with joined(settings, worker_id, ROLE) as bus:
             registry.register(bus.metrics)
             metrics = ReplicaMetrics(registry, bus.heartbeat.presence, markets.standby_lags)
-            worker = Worker(configs, markets, bus, worker_id, metrics)
+            worker = Worker(configs, markets, bus, worker_id, metrics, database)
             async with status_page(settings.http_address, registry, lambda: worker.ready) as port:
                 bus.heartbeat.presence.http_address = advertised(settings, port)
                 await worker.start()

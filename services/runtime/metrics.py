@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from time import perf_counter
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry, Histogram, ProcessCollector
+from prometheus_client import CollectorRegistry, Counter, Histogram, ProcessCollector
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -25,16 +25,17 @@ LAG_EVERY_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class MarketMetrics:
-    """The histograms of one market.
+    """The metrics of one market.
 
     ``append``: seconds of an append to the log. ``appended``: events in an append. ``stages``: seconds of each stage of
-    a round, with the labels market and stage.
+    a round, with the labels market and stage. ``lost_events``: acknowledged events that the log has lost.
     """
 
     market_id: str
     append: Histogram
     appended: Histogram
     stages: Histogram
+    lost_events: Counter
 
     def observe_stage(self, stage: str, seconds: float) -> None:
         self.stages.labels(self.market_id, stage).observe(seconds)
@@ -65,13 +66,16 @@ class ServiceMetrics:
         self._stages = Histogram(
             "gig_round_stage_seconds", "Stages of batch rounds", [*market, "stage"], registry=registry, buckets=QUICK_S
         )
+        text = "Acknowledged events that a failover or a restore of the database has lost"
+        self._lost_events = Counter("gig_log_lost_events", text, market, registry=registry)
         self.loop_lag = loop_lag(registry)
         text = "Requests for routes, also those that failed"
         self.router = Histogram("gig_router_request_seconds", text, registry=registry, buckets=QUICK_S)
 
     def of(self, market_id: str) -> MarketMetrics:
-        """Return the histograms of one market."""
-        return MarketMetrics(market_id, self._append.labels(market_id), self._appended.labels(market_id), self._stages)
+        """Return the metrics of one market."""
+        append, appended = self._append.labels(market_id), self._appended.labels(market_id)
+        return MarketMetrics(market_id, append, appended, self._stages, self._lost_events.labels(market_id))
 
     def remove(self, market_id: str) -> None:
         """Forget a market that this process no longer serves."""

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import math
 import secrets
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,6 +18,7 @@ from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import WAIT_S
 from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.store import KnownEnd
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Driver
 from dispatcher.market.travel.tracking import JobCouriers
@@ -58,11 +60,15 @@ log = logging.getLogger(__name__)
 
 
 class DatabaseLinks:
-    """``leases``: the locks of the markets. ``following``: copies of the markets that other processes serve."""
+    """``leases``: the locks of the markets. ``following``: copies of the markets that other processes serve.
+
+    ``ends``: how far each market's log was written, by id.
+    """
 
     def __init__(self, pool: asyncpg.Pool) -> None:
         self.leases = Leases(pool)
         self.following = Following(pool)
+        self.ends = defaultdict[str, KnownEnd](KnownEnd)
 
 
 # Wall seconds that a stop waits for the tables. The next start writes the missing rows.
@@ -106,7 +112,7 @@ class MarketHost:
     ) -> None:
         self.config, self.clock, self._metrics = config, clock, metrics.of(config.market_id)
         self._links = links or DatabaseLinks(pool)
-        self.database = Database(pool, config.market_id, self._links.leases)
+        self.database = Database(pool, config.market_id, self._links.leases, self._links.ends[config.market_id])
         self.failures = Failures()
         self.round_quarantine = Quarantine(Loop.ROUND, self.failures, clock.now)
         self.deadline_quarantine = Quarantine(Loop.DUE, self.failures, clock.now)
@@ -217,10 +223,7 @@ class MarketHost:
             self.supervision.start(self._recovery.keep_writing(self.supervision)),
             self.supervision.start(self._recovery.keep_lock()),
         ]
-        if self.market.sequence:
-            self._resume()
-        else:
-            self._open_market()
+        self._resume()
         await self.memory.writer.wait_until_durable(self.market.sequence)
         self._readiness.open()
 
@@ -300,6 +303,9 @@ class MarketHost:
         self.memory = self._memory_of(loaded, self.memory.generation + 1)
         self.positions.place(loaded.measures.records.online)
         self.last_round.time_us = self.clock.now()
+        if self.database.store.known.lost:  # open streams have shown events that no longer exist
+            self.watches.end()
+            self.sessions.forget()
         self.sessions.resume(loaded.recent, loaded.market.sequence)
 
     def _memory_of(self, loaded: Loaded, generation: int) -> Memory:
@@ -326,7 +332,14 @@ class MarketHost:
         self.served.apply_and_append(events)
 
     def _resume(self) -> None:
-        events = self.market.resuming(self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES))
+        """Record that the market is served again, and what its log has lost. Open a market that has no events."""
+        known = self.database.store.known
+        lost, known.lost = known.lost, 0
+        self._metrics.lost_events.inc(lost)
+        if not self.market.sequence:
+            self._open_market()
+            return
+        events = self.market.resuming(self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES), lost_events=lost)
         if queries.used_roads(self.market) and not self.served.routes.roads.profiles:
             text = "market %r used roads, but this server has none: trips are now straight lines. Set --roads"
             log.warning(text, self.market_id)

@@ -21,6 +21,7 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.errors import DispatchError, PolicyError
+from dispatcher.log.store import KnownEnd
 from dispatcher.market import queries
 from dispatcher.measures import Reading
 from geo.travel.roads.model import RoadTimes
@@ -108,6 +109,10 @@ class Markets:
     def database_silent_s(self) -> float:
         """Return the wall seconds since PostgreSQL has last confirmed the locks of the markets. 0 without markets."""
         return monotonic() - self._shared.links.leases.session.confirmed_s if self._runtimes else 0.0
+
+    def known_end(self, market_id: str) -> KnownEnd:
+        """Return how far a market's log was written, as far as this process knows."""
+        return self._shared.links.ends[market_id]
 
     def standby_lags(self) -> dict[str, float]:
         """Return, for each followed market, the number of events that this process lags behind."""

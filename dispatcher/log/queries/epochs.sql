@@ -1,1 +1,1 @@
-SELECT market_id, epoch FROM market WHERE market_id = ANY($1::text[])
+SELECT market_id, epoch, last_sequence FROM market WHERE market_id = ANY($1::text[])

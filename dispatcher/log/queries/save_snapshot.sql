@@ -2,7 +2,7 @@
 -- latest $6, and the first one in each interval of $7 events.
 WITH saved AS (
     INSERT INTO snapshot (market_id, sequence, body, measures)
-    SELECT market_id, $3, $4, $5 FROM market WHERE market_id = $1 AND epoch = $2
+    SELECT market_id, $3, $4, $5 FROM market WHERE market_id = $1 AND epoch = $2 AND last_sequence >= $3
     ON CONFLICT (market_id, sequence) DO UPDATE SET body = excluded.body, measures = excluded.measures
 ), older AS (
     SELECT

@@ -166,16 +166,19 @@ class Market:
             )
         return drafts.events
 
-    def resuming(self, now_us: int, *, secret: bytes) -> list[Event]:
+    def resuming(self, now_us: int, *, secret: bytes, lost_events: int = 0) -> list[Event]:
         """Return the event of a market that is served again. It records the outage, for which no person is at fault.
 
-        ``secret``: used only if the log holds no secret yet. Raises PolicyError if the policy lacks its roads.
+        ``secret``: used only if the log holds no secret yet. ``lost_events``: as in MarketResumed. Raises PolicyError
+        if the policy lacks its roads.
         """
         check_roads(self.state.policy, self.state.roads)
         drafts = Drafts(self.state, now_us)
         away = duration(max(now_us - self.state.time_us, 0))
         secret = b"" if self.state.secret else secret
-        body = events_pb.MarketResumed(away=away, secret=secret, roads_digest=self.state.roads.digest)
+        body = events_pb.MarketResumed(
+            away=away, secret=secret, roads_digest=self.state.roads.digest, lost_events=lost_events
+        )
         if (rules := rules_of(self.state.policy.time_zone)) != self.state.time_zone_rules:
             body.time_zone_rules = rules
         drafts.add(market_resumed=body)

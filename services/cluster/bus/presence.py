@@ -53,6 +53,12 @@ class Heartbeat:
             markets.remove(known)
         self.announce()
 
+    def set_progress(self, market_id: str, epoch: int, sequence: int) -> None:
+        """Let the next heartbeat say how far this worker has written a market's log."""
+        for one in self.presence.markets:
+            if one.market_id == market_id:
+                one.epoch, one.sequence = epoch, sequence
+
     def state_of(self, market_id: str) -> pb.MarketState:
         """Return the announced state of a market on this worker, or UNSPECIFIED."""
         states = (one.state for one in self.presence.markets if one.market_id == market_id)

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from dispatcher.core.errors import MarketUnavailable, StaleWriter
+from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.sql import DATABASE_ERRORS
 from gig.v1 import events_pb2 as events_pb
 from services.runtime.logs import redact_error
@@ -82,7 +82,7 @@ class LogWriter:
         try:
             with self._metrics.append.time():
                 await self._store.append([applied.event for applied in batch])
-        except StaleWriter as error:
+        except MarketUnavailable as error:
             self._fail(error)
             raise
         except DATABASE_ERRORS as error:

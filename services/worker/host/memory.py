@@ -11,7 +11,7 @@ import asyncpg
 from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import MarketLock
 from dispatcher.log.projections import Projections
-from dispatcher.log.store import LogStore
+from dispatcher.log.store import KnownEnd, LogStore
 from dispatcher.market import Market
 from dispatcher.market.engine.driver import Driver
 from dispatcher.measures import Measures, Reading
@@ -46,11 +46,11 @@ class Memory:
 class Database:
     """The lock, the log and the tables of one market. ``leases``: holds the locks of all markets of the process."""
 
-    def __init__(self, pool: asyncpg.Pool, market_id: str, leases: Leases) -> None:
+    def __init__(self, pool: asyncpg.Pool, market_id: str, leases: Leases, known: KnownEnd) -> None:
         self.pool = pool
-        self.store = LogStore(pool, market_id)
+        self.store = LogStore(pool, market_id, known)
         self.lock = MarketLock(leases, self.store)
-        self.projections = Projections(pool, market_id)
+        self.projections = Projections(self.store)
 
 
 # Wall seconds for which a reading is reused, because statistics over all couriers are expensive.

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import asyncpg
 
-from dispatcher.core.errors import MarketUnavailable, TablesBehind
+from dispatcher.core.errors import MarketUnavailable, StaleWriter, TablesBehind
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import FROM_THE_END
@@ -146,7 +146,7 @@ class Projector:
                 for applied in waiting:
                     rows.add(applied.event, applied.kind, applied.jobs, applied.phases)
                 await self._projections.write(rows, complete_until)
-            except TablesBehind:
+            except (TablesBehind, StaleWriter):
                 raise
             except Exception as error:  # making the rows of a damaged event can raise any exception
                 if _is_cancelled():

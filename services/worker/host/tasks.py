@@ -55,7 +55,12 @@ class Supervision:
     def _ended(self, task: asyncio.Task[None]) -> None:
         self._running.discard(task)
         failure = None if task.cancelled() else task.exception()
-        if failure is not None and not self.lost.done():
+        if failure is not None:
+            self.fail(failure)
+
+    def fail(self, failure: BaseException) -> None:
+        """Report an error that ends the work. Only the first one counts."""
+        if not self.lost.done():
             reason = failure if isinstance(failure, DispatchError) else redacted_traceback(failure)
             log.error("the market cannot be served here any longer: %s", reason)
             self.lost.set_exception(failure)

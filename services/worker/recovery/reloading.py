@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from dispatcher.core.errors import MarketHeld, MarketUnavailable, StaleWriter
+from dispatcher.core.errors import LogRewound, MarketHeld, MarketUnavailable, StaleWriter
 from dispatcher.log.sql import DATABASE_ERRORS
 from services.runtime.logs import redact_error
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Failures, Loop
@@ -59,6 +59,8 @@ class Recovery:
             await lock.check()
         except MarketHeld as error:
             raise StaleWriter(market_id) from error
+        except LogRewound as error:
+            self._memory().writer.give_up(error)
         except DATABASE_ERRORS as error:
             if report:
                 log.warning("cannot check who serves market %r (%s). Trying again", market_id, redact_error(error))

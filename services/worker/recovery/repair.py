@@ -97,7 +97,7 @@ async def carry_out(store: LogStore, repair: Repair, report: Callable[[int], Non
     ``store`` must have acquired the market. Raises StaleWriter if another process has acquired it since.
     """
     first = repair.skipped[0].sequence if repair.skipped else 0
-    projections = Projections(store.pool, store.market_id)
+    projections = Projections(store)
     rebuild = bool(first) and first <= await projections.load()
     await _commit(store, repair, first, reset_tables=rebuild)
     if rebuild:

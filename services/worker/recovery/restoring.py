@@ -47,7 +47,7 @@ async def restore(
 async def _restore(store: LogStore, events: Iterable[events_pb.Event], report: Callable[[int], None]) -> LogVerifier:
     pool, market_id = store.pool, store.market_id
     await store.begin_restore()
-    projections = Projections(pool, market_id)
+    projections = Projections(store)
     await projections.load()
     replay, remaining = _Replay(market_id), iter(events)
     schedule = SnapshotSchedule()

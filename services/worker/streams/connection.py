@@ -95,6 +95,10 @@ _COMMANDS: dict[str, Callable[[StreamMessage], commands.Command]] = complete(
 
 # --- The connection
 
+# If the log loses events that an app has seen, the numbers of this app's messages grow by this much. So they still
+# ascend, although the sequences of the events have gone back.
+NUMBERS_PER_LOSS = 10**13
+
 
 class Connection:
     """Implements services.calls.worker.CourierConnection."""
@@ -116,14 +120,16 @@ class Connection:
     async def welcome(self) -> None:
         """Send the courier's state, then the messages that the courier has missed."""
         welcome, offer = await self._served.read(self._state)
-        session, last_received = self._session, self._call.request.last_received
+        session, (losses, last_received) = self._session, divmod(self._call.request.last_received, NUMBERS_PER_LOSS)
+        has_lost_messages = last_received // NUMBERS_PER_EVENT > self._served.market.sequence
+        self._stream.number_offset = (losses + has_lost_messages) * NUMBERS_PER_LOSS
         welcome.resume_token, welcome.handled_number = session.token, session.handled.highest
         # Await nothing from here on, so that no message is lost between the state and the stream.
         self._stream.open(welcome)
         for refusal in session.refusals():
             self._send_refusal(refusal)
         missed = session.missed(last_received)
-        if offer is not None and offer.number > last_received and not _mentions(missed, offer):
+        if offer is not None and (has_lost_messages or offer.number > last_received) and not _mentions(missed, offer):
             self._stream.send(offer)
         for message in missed:
             self._stream.send(message)

@@ -139,11 +139,13 @@ class AppStream:
     ``is_open``: whether the welcome has been sent. Until then, the session only stores its messages.
     ``replaced_other_phone``: whether this connection took over from another phone. The courier then gets a notice.
     ``may_be_another_phone``: whether this connection does not continue the courier's last session.
+    ``number_offset``: added to the number of each message.
     """
 
     def __init__(self, outbox: Outbox, courier_id: str) -> None:
         self._outbox, self._recipient = outbox, Recipient(COURIER, courier_id)
         self.is_open = self.replaced_other_phone = self.may_be_another_phone = False
+        self.number_offset = 0
 
     def open(self, welcome: courier_pb.Welcome) -> None:
         """Send the welcome, which must be the first message, and allow the others."""
@@ -158,6 +160,8 @@ class AppStream:
         The session keeps the ids, to find the messages of erased clients.
         """
         shown = copied(message)
+        if shown.number:
+            shown.number += self.number_offset
         finish(shown, self._recipient)
         self._outbox.send(shown)
 
@@ -362,6 +366,11 @@ class Sessions:
     def end_streams(self) -> None:
         for session in self._by_courier.values():
             session.end_stream()
+
+    def forget(self) -> None:
+        """End all streams and drop their messages. The apps connect again, and get their state."""
+        self.end_streams()
+        self._by_courier.clear()
 
     async def redact(self, erased: Erased) -> None:
         """Remove an erased person from the stored messages of other couriers."""

@@ -14,7 +14,7 @@ from dispatcher.core.events import jobs_of
 from dispatcher.log import lookups
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import migrations
-from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, LogStore, migrate, open_pool
+from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, KnownEnd, LogStore, migrate, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2
 from tests.support.kit import Bench
@@ -70,15 +70,16 @@ async def test_a_stale_writer_cannot_write(pool, store: LogStore) -> None:
     assert await store.length() == len(log)
 
 
-async def test_after_the_highest_epoch_a_new_writer_starts_at_one(pool, store: LogStore) -> None:
-    store.epoch = 2**63 - 1
-    await pool.execute("UPDATE market SET epoch = $2 WHERE market_id = $1", store.market_id, store.epoch)
+async def test_an_epoch_grows_also_if_the_database_has_lost_the_last_ones(pool, store: LogStore) -> None:
+    await pool.execute("UPDATE market SET epoch = 1 WHERE market_id = $1", store.market_id)
     successor = LogStore(pool, store.market_id)
     await successor.acquire()
-    assert successor.epoch == 1
-    await successor.append(worked().log[:3])
-    with pytest.raises(StaleWriter):
-        await store.append(worked().log[3:])
+    assert successor.epoch > store.epoch
+    # The clock of an earlier database was far ahead.
+    informed = LogStore(pool, store.market_id, KnownEnd(2 * store.epoch))
+    await informed.acquire()
+    await successor.acquire()
+    assert successor.epoch > informed.epoch > 2 * store.epoch
 
 
 async def test_an_append_with_a_gap_or_a_repetition_is_refused_completely(store: LogStore) -> None:
@@ -118,7 +119,7 @@ async def test_the_latest_snapshots_are_kept_and_some_of_the_older_ones(pool, st
 async def test_the_tables_contain_jobs_history_and_pay(pool, store: LogStore) -> None:
     bench = worked()
     await store.append(bench.log)
-    projections = Projections(pool, store.market_id)
+    projections = Projections(store)
     assert await projections.load() == 0
     half = len(bench.log) // 2
     for part in (bench.log[:half], bench.log[half:]):
@@ -140,7 +141,7 @@ async def test_the_tables_contain_jobs_history_and_pay(pool, store: LogStore) ->
 async def test_repeated_rows_change_nothing(pool, store: LogStore) -> None:
     bench = worked()
     await store.append(bench.log)
-    first, second = (Projections(pool, store.market_id) for _ in range(2))
+    first, second = (Projections(store) for _ in range(2))
     await first.load()
     await second.load()
     await first.write(rows_of(bench.log, bench.log))

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
+from dispatcher.log.connecting import Connector
 from dispatcher.log.store import open_pool
 from services.cluster.bus.nats_bus import joined
 from services.cluster.replica import ReplicaMetrics
@@ -30,7 +31,9 @@ async def running_worker(postgres: EmbeddedPostgres, nats: LocalNats, market_id:
     try:
         async with joined(settings, name, "worker") as bus:
             metrics = ReplicaMetrics(registry, bus.heartbeat.presence, markets.standby_lags)
-            worker = Worker([MarketConfig(market_id, policy.load("plain"))], markets, bus, name, metrics)
+            worker = Worker(
+                [MarketConfig(market_id, policy.load("plain"))], markets, bus, name, metrics, Connector(postgres.dsn)
+            )
             yield worker
             await worker.stop()
     finally:

@@ -177,7 +177,7 @@ async def test_a_repair_keeps_snapshots_and_tables_from_before_the_skipped_event
     done = await answer(postgres, market, "log", "repair", "--yes", "--reason", "a test", "--by", "olu")
     assert [one["sequence"] for one in done["unfoldable"]] == [len(poison)]
     assert await store.latest_snapshot() == kept
-    assert await Projections(pool, market).load() == len(DAY.log)
+    assert await Projections(LogStore(pool, market)).load() == len(DAY.log)
     host = market_host(pool, market)
     await host.start()
     (quarantine,) = queries.quarantined(host.market)

@@ -104,7 +104,7 @@ async def test_the_tables_find_the_people_of_a_job_that_has_left_memory(pool) ->
     rows = Rows()
     for event in bench.log:
         rows.add(event, event.WhichOneof("body") or "", [bench.job()])
-    projections = Projections(pool, store.market_id)
+    projections = Projections(store)
     await projections.load()
     await projections.write(rows)
     price = bench.job().price_decision_id
