@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import AsyncIterator, Collection
-from dataclasses import asdict, dataclass
+from collections.abc import AsyncIterator, Collection, Sequence
+from dataclasses import asdict, dataclass, replace
 
 from nats.js import JetStreamContext
 from nats.js.errors import KeyNotFoundError, NotFoundError
@@ -19,10 +19,12 @@ from dispatcher.log.store import LogReader
 from gig.v1 import events_pb2 as events_pb
 from services.cluster.bus.subjects import token
 from services.feed import streams
-from services.feed.messages import DEFAULT_DECIMALS, decimals_of, event_of
+from services.feed.messages import DEFAULT_DECIMALS, branch_of, decimals_of, event_of
 from services.feed.streams import existing
 
 log = logging.getLogger(__name__)
+
+LOST = "Market %s has lost %d published events, %d to %d, in a failover or a restore: the feed continues on branch %d"
 
 
 # --- Checkpoints
@@ -33,12 +35,17 @@ class Checkpoint:
     """How far a market is published.
 
     ``sequence``, ``time_us``: the sequence and time of the last published event. ``decimals``: the decimal places that
-    positions keep, under the policy in force after that event.
+    positions keep, under the policy in force after that event. ``branch``: as in ``message_id``.
     """
 
     sequence: int = 0
     time_us: int = 0
     decimals: int = DEFAULT_DECIMALS
+    branch: int = 0
+
+    def is_first_of(self, events: Sequence[events_pb.Event]) -> bool:
+        """Return whether the events begin with the last published one. Erasure and retention keep an event's time."""
+        return bool(events) and (events[0].sequence, micros(events[0].time)) == (self.sequence, self.time_us)
 
 
 async def unpublished(context: JetStreamContext, markets: Collection[str]) -> list[str]:
@@ -70,14 +77,16 @@ class Checkpoints:
         """Save how far a market is published."""
         await self._bucket.put(token(market_id), json.dumps(asdict(checkpoint)).encode())
 
-    async def last_in_stream(self, market_id: str) -> events_pb.Event | None:
-        """Return the market's last event in the stream, or None if the stream has none."""
+    async def last_in_stream(self, market_id: str) -> Checkpoint | None:
+        """Return the position of the market's last event in the stream, or None if the stream has none."""
         subject = streams.event_subject(market_id, streams.ANY)
         try:
             message = await self._context.get_last_msg(streams.EVENTS, subject)
         except NotFoundError:
             return None
-        return event_of(message.headers or {}, message.data or b"")
+        headers = message.headers or {}
+        event = event_of(headers, message.data or b"")
+        return Checkpoint(event.sequence, micros(event.time), branch=branch_of(headers))
 
     async def events(self, market_id: str) -> AsyncIterator[list[events_pb.Event]]:
         """Yield the market's events in the stream, several at a time."""
@@ -86,37 +95,40 @@ class Checkpoints:
             yield [event_of(message.headers or {}, message.data) for message in messages]
 
 
-# --- Resuming after a crash of the feed or a restore of the market
+# --- Resuming after a crash of the feed a failover or a restore
 
 
 async def resume_point(events: LogReader, checkpoints: Checkpoints) -> Checkpoint:
-    """Return the last published event of a market. The stream can be ahead of the saved checkpoint."""
+    """Return the last published event that the log still has. The stream can be ahead of the saved checkpoint.
+
+    If the log has lost published events, the result begins a new branch.
+    """
     saved = await checkpoints.load(events.market_id)
-    if saved.sequence and not await _has(events, saved.sequence, saved.time_us):
-        common = await _last_common(events, checkpoints, saved.sequence)
-        log.warning("Market %s was restored: the feed continues after event %d", events.market_id, common)
-        saved = await _advanced(events, Checkpoint(), common)
-        await checkpoints.save(events.market_id, saved)
-    last = await checkpoints.last_in_stream(events.market_id)
-    if last is None or last.sequence <= saved.sequence or not await _has(events, last.sequence, micros(last.time)):
-        return saved
-    return await _advanced(events, saved, last.sequence)
+    in_stream = await checkpoints.last_in_stream(events.market_id) or saved
+    last = max(saved, in_stream, key=lambda point: (point.branch, point.sequence))
+    start = saved if await _has(events, saved) else Checkpoint()
+    if await _has(events, last):
+        return await _advanced(events, replace(start, branch=last.branch), last.sequence)
+    common = max(start.sequence, await _last_common(events, checkpoints, last.sequence))
+    log.error(LOST, events.market_id, last.sequence - common, common + 1, last.sequence, last.branch + 1)
+    point = await _advanced(events, replace(start, branch=last.branch + 1), common)
+    await checkpoints.save(events.market_id, point)
+    return point
 
 
-async def _has(events: LogReader, sequence: int, time_us: int) -> bool:
-    """Return whether the log has an event with this sequence and time."""
-    found = await events.read_batch(sequence - 1, 1)
-    return bool(found) and found[0].sequence == sequence and micros(found[0].time) == time_us
+async def _has(events: LogReader, point: Checkpoint) -> bool:
+    return not point.sequence or point.is_first_of(await events.read_batch(point.sequence - 1, 1))
 
 
 async def _last_common(events: LogReader, checkpoints: Checkpoints, published_until: int) -> int:
-    """Return the last event that was published before a restore changed the log, and that is still on the log."""
+    """Return the last event of the stream's latest branch that is still on the log."""
     common = min(published_until, await events.length())
     async for published in checkpoints.events(events.market_id):
-        stored = {event.sequence: event.time for event in await events.read_batch(published[0].sequence - 1)}
+        first = min(event.sequence for event in published)
+        stored = {event.sequence: event.time for event in await events.read_batch(first - 1)}
         for event in published:
-            if stored.get(event.sequence) != event.time:
-                return min(common, event.sequence - 1)
+            is_stored = stored.get(event.sequence) == event.time
+            common = event.sequence if is_stored else min(common, event.sequence - 1)
     return common
 
 
@@ -128,5 +140,5 @@ async def _advanced(events: LogReader, checkpoint: Checkpoint, until: int) -> Ch
                 break
             is_policy = event.HasField("policy_set")
             decimals = decimals_of(event.policy_set.policy) if is_policy else checkpoint.decimals
-            checkpoint = Checkpoint(event.sequence, micros(event.time), decimals)
+            checkpoint = Checkpoint(event.sequence, micros(event.time), decimals, checkpoint.branch)
     return checkpoint

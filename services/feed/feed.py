@@ -80,23 +80,28 @@ class Target:
 class MarketFeed:
     """Publishes one market.
 
-    ``position``: sequence of the last published event. ``oldest_us``: time of the oldest unpublished event, if known.
+    ``oldest_us``: time of the oldest unpublished event, if known.
     """
 
     def __init__(self, events: LogReader, target: Target) -> None:
         self.market_id = events.market_id
-        self.position = 0
+        self._published = Checkpoint()
         self.oldest_us: int | None = None
         self._log, self._target = events, target
         self._redaction: FeedRedaction | None = None
         self._epoch = 0
+
+    @property
+    def position(self) -> int:
+        """Return the sequence of the last published event."""
+        return self._published.sequence
 
     def is_due(self, epoch: int, length: int) -> bool:
         """Return whether there is something to publish. A new ``epoch`` of the log can mean that it was restored.
 
         The log of a new market is empty until its first worker has started it.
         """
-        return length > 0 and (length != self.position or epoch != self._epoch)
+        return length > 0 and (length != self.position or epoch != self._epoch or self._redaction is None)
 
     async def publish_next(self, epoch: int) -> tuple[int, int]:
         """Publish the next events, at most a batch, and return how many are new and how many the stream had already.
@@ -111,24 +116,29 @@ class MarketFeed:
             if before and self.position > before:
                 self._redaction = redaction
                 return 0, self.position - before
-        events = await self._log.read_batch(self.position, LARGEST_BATCH)
+        # Read the last published event too: a failover or a restore can have replaced it.
+        events = await self._log.read_batch(max(self.position - 1, 0), LARGEST_BATCH)
+        if self.position:
+            if not self._published.is_first_of(events):
+                return 0, 0
+            del events[0]
         if events:
             self.oldest_us = micros(events[0].time)
             last, last_us = events[-1].sequence, micros(events[-1].time)
             try:
                 await _publish_batch(self._target.client, [self._message(event, redaction) for event in events])
             except AlreadyPublished:
-                if resumed:  # after a restore, the servers refuse the ids of earlier events for two minutes
+                if resumed:  # a second attempt at once would fail too
                     raise
                 return 0, 0
-            await self._target.checkpoints.save(self.market_id, Checkpoint(last, last_us, redaction.decimals))
-            self.position, self.oldest_us = last, None
+            published = Checkpoint(last, last_us, redaction.decimals, self._published.branch)
+            await self._target.checkpoints.save(self.market_id, published)
+            self._published, self.oldest_us = published, None
         self._redaction = redaction
         return len(events), 0
 
     async def _resume(self) -> FeedRedaction:
-        point = await resume_point(self._log, self._target.checkpoints)
-        self.position = point.sequence
+        point = self._published = await resume_point(self._log, self._target.checkpoints)
         return FeedRedaction(await self._secret(), point.decimals)
 
     async def _secret(self) -> bytes:
@@ -141,7 +151,8 @@ class MarketFeed:
     def _message(self, event: events_pb.Event, redaction: FeedRedaction) -> Message:
         if event.HasField("policy_set"):
             redaction.decimals = decimals_of(event.policy_set.policy)
-        return message_of(self.market_id, redaction.redact(event), self._target.form, self._target.client.max_payload)
+        form, most_bytes = self._target.form, self._target.client.max_payload
+        return message_of(self.market_id, redaction.redact(event), form, most_bytes, self._published.branch)
 
 
 # --- All markets
@@ -219,7 +230,7 @@ class Feed:
                     published, had = await feed.publish_next(epoch)
                 self._metrics.published.labels(feed.market_id).inc(published)
                 self._metrics.duplicates.labels(feed.market_id).inc(had)
-                if feed.position >= until:
+                if feed.position >= until or not published + had:
                     return
         except (*TEMPORARY, *EXPLAINED) as error:
             reason = str(error) if isinstance(error, EXPLAINED) else redact_error(error)

@@ -75,10 +75,10 @@ class Message:
     headers: dict[str, str] = field(default_factory=dict)
 
 
-def message_of(market_id: str, event: events_pb.Event, form: Format, most_bytes: int) -> Message:
+def message_of(market_id: str, event: events_pb.Event, form: Format, most_bytes: int, branch: int = 0) -> Message:
     """Return the message for a redacted event. The body is at most about ``most_bytes`` long."""
     kind = event.WhichOneof("body")
-    headers = {MESSAGE_ID: message_id(market_id, event.sequence), CONTENT_TYPE: CONTENT_TYPES[form]}
+    headers = {MESSAGE_ID: message_id(market_id, event.sequence, branch), CONTENT_TYPE: CONTENT_TYPES[form]}
     if jobs := _jobs(event):
         headers[JOBS] = SEPARATOR.join(jobs)
     body = _encode(market_id, event, form)
@@ -91,9 +91,15 @@ def message_of(market_id: str, event: events_pb.Event, form: Format, most_bytes:
     return Message(event_subject(market_id, kind), body, headers)
 
 
-def message_id(market_id: str, sequence: int) -> str:
-    """Return the id of an event's message."""
-    return f"{market_id}:{sequence}"
+def message_id(market_id: str, sequence: int, branch: int = 0) -> str:
+    """Return the id of an event's message. ``branch``: how often the log has lost published events."""
+    return f"{market_id}:{branch}:{sequence}" if branch else f"{market_id}:{sequence}"
+
+
+def branch_of(headers: Mapping[str, str]) -> int:
+    """Return the branch in the id of a message."""
+    _, *branch, _ = headers[MESSAGE_ID].split(":")
+    return int(branch[0]) if branch else 0
 
 
 def sequence_of(headers: Mapping[str, str] | None) -> int:

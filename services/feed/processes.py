@@ -47,9 +47,8 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
         context = client.jetstream()
         await open_stream(context, EVENTS_CONFIG)
         target = Target(client, Checkpoints(context, await open_bucket(context, streams.CHECKPOINTS)), form)
-        pool = await Connector(settings.database_url).pool(
-            min_size=1, max_size=DATABASE_CONNECTIONS, command_timeout=COMMAND_LIMIT_S
-        )
+        database = Connector(settings.database_url)
+        pool = await database.pool(min_size=1, max_size=DATABASE_CONNECTIONS, command_timeout=COMMAND_LIMIT_S)
         try:
             feed = Feed(pool, target, FeedMetrics(registry), markets)
             async with (
@@ -57,7 +56,7 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
                 announced(client, settings, FEED, port),
             ):
                 log.info("Publishing to the stream %s; metrics and health checks on port %d", streams.EVENTS, port)
-                await until_stopped(client, feed.run())
+                await until_stopped(client, _together(feed.run(), database.watch()))
         finally:
             pool.terminate()
 
@@ -103,6 +102,14 @@ async def until_stopped(client: Client, work: Coroutine[Any, Any, None]) -> None
     finally:
         for number in SIGNALS:
             loop.remove_signal_handler(number)
+        await end_tasks(tasks)
+
+
+async def _together(*parts: Coroutine[Any, Any, None]) -> None:
+    tasks = [asyncio.ensure_future(part) for part in parts]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
         await end_tasks(tasks)
 
 

@@ -79,8 +79,8 @@ class ServiceMetrics:
 
     def remove(self, market_id: str) -> None:
         """Forget a market that this process no longer serves."""
-        for histogram in (self._append, self._appended, self._stages):
-            histogram.remove_by_labels({"market": market_id})
+        for metric in (self._append, self._appended, self._stages, self._lost_events):
+            metric.remove_by_labels({"market": market_id})
 
 
 def loop_lag(registry: CollectorRegistry) -> Histogram:

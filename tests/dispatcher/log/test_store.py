@@ -106,6 +106,7 @@ async def test_the_latest_snapshot_is_found_also_for_an_earlier_time(store: LogS
 
 
 async def test_the_latest_snapshots_are_kept_and_some_of_the_older_ones(pool, store: LogStore, monkeypatch) -> None:
+    await store.pool.execute("UPDATE market SET last_sequence = 40 WHERE market_id = $1", store.market_id)
     monkeypatch.setattr("dispatcher.log.store.RECENT_SNAPSHOTS", 3)
     monkeypatch.setattr("dispatcher.log.store.EARLIER_SNAPSHOTS", 4)
     await store.append(worked().log)

@@ -57,8 +57,6 @@ async def test_after_a_crash_of_nats_no_event_is_missing(
 
 async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_client: Client, busy_log: Log) -> None:
     market = new_market()
-    # The server refuses the ids of earlier events for this time. The feed then tries again.
-    await own_client.jetstream().add_stream(EVENTS_CONFIG, duplicate_window=0.1)
     other = new_market()
     await stored(pool, other, busy_log[:100])
     await stored(pool, market, busy_log[:60])
@@ -78,8 +76,17 @@ async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_cli
             event.time.seconds += 3600
         await restored.append(later)
         async with aclosing(read_events(own_client, filter_subjects([market], []), 0)) as messages:
-            found = [sequence_of((await anext(messages)).headers) for _ in range(80)]
-    assert found == [*range(1, 61), *range(41, 61)]
+            found = [((await anext(messages)).headers or {})["Nats-Msg-Id"] for _ in range(80)]
+            # A failover loses events again, and leaves the epoch as it is.
+            for event in later:
+                event.time.seconds += 3600
+            async with pool.acquire() as connection, connection.transaction():
+                await connection.execute("DELETE FROM event WHERE market_id = $1 AND sequence > 50", market)
+                await connection.execute("UPDATE market SET last_sequence = 50 WHERE market_id = $1", market)
+                await restored.append([*later[10:], *busy_log[60:65]], connection)
+            found += [((await anext(messages)).headers or {})["Nats-Msg-Id"] for _ in range(15)]
+    branches = {"": range(1, 61), "1:": range(41, 61), "2:": range(51, 66)}
+    assert found == [f"{market}:{branch}{sequence}" for branch, part in branches.items() for sequence in part]
 
 
 async def test_an_existing_stream_keeps_its_limits(own_client: Client) -> None:
