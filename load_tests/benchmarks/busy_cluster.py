@@ -125,6 +125,13 @@ class BusyCluster:
             self.networks[name] = await self._stack.enter_async_context(network_of(self.cluster))
             await self.restart_worker(name)
 
+    async def add_replica(self) -> None:
+        """Start a synchronous replica of the database, and restart each worker in turn with a URL that names it."""
+        async with self.waiting_for("the replica of the database"):
+            await self.cluster.add_replica()
+        for name in WORKERS:
+            await self.restart_worker(name)
+
     async def restart_worker(self, name: str) -> None:
         """Stop a worker gracefully, start it again, and wait until it stands by."""
         await self.cluster.workers[name].stop()

@@ -1,7 +1,8 @@
 """`gig bench failover`: let each part of a cluster fail under load, and move markets between workers.
 
 ``handover_ms``: the longest call during a planned move of a market. ``by_kind``: for each kind of failure, the seconds
-from the failure to the first durable response to a later call, in the slowest market.
+from the failure to the first durable response to a later call, in the slowest market. The seconds of
+``promotion`` count from the promotion of the replica.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ from services.local.postgres import EmbeddedPostgres
 
 # The interval at which a supervisor checks whether a process is running.
 SUPERVISE_S = 0.02
+# Seconds until a failover tool decides that the primary is lost.
+DETECT_S = 4.0
 
 
 @asynccontextmanager
@@ -77,6 +80,21 @@ async def postgres(busy: BusyCluster) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
+async def promotion(busy: BusyCluster) -> AsyncIterator[None]:
+    """Pause the primary of PostgreSQL and promote its synchronous replica. Then let the old primary run for a while."""
+    servers = busy.cluster.replication
+    assert servers is not None, "call BusyCluster.add_replica first"
+    with servers.paused_primary():
+        await asyncio.sleep(DETECT_S)
+        await servers.promote()
+        busy.cluster.postgres = servers.primary
+        yield
+    await busy.until_busy()
+    async with busy.waiting_for("the old primary to become a replica"):
+        await servers.replicate()
+
+
+@asynccontextmanager
 async def partition_nats(busy: BusyCluster) -> AsyncIterator[None]:
     """Interrupt the connections between a serving worker and all NATS servers."""
     wires = busy.networks[busy.workers.worker_of(MARKETS[0])].nats
@@ -109,8 +127,9 @@ async def _supervise(database: EmbeddedPostgres) -> None:
 # A context manager: it causes the failure on entry, and repairs it on exit.
 Failure = Callable[[BusyCluster], AbstractAsyncContextManager[None]]
 
-# The failures by name. PARTITIONS need BusyCluster.add_networks first.
+# The failures by name. PROMOTIONS need BusyCluster.add_replica first, and PARTITIONS need add_networks.
 PROCESSES: dict[str, Failure] = {"worker": worker, "edge": edge, "nats": nats, "postgres": postgres}
+PROMOTIONS: dict[str, Failure] = {"promotion": promotion}
 PARTITIONS: dict[str, Failure] = {"partition_nats": partition_nats, "partition_postgres": partition_postgres}
 
 
@@ -122,10 +141,11 @@ async def run(
 ) -> Result:
     """Let each part of a local cluster fail under load, and move markets between its workers.
 
-    A worker, an edge, a NATS server and PostgreSQL are killed, and a worker loses its connections to NATS and to
-    PostgreSQL. Exit code 1 if an acknowledged job is lost or duplicated, or a call fails while a market moves.
+    A worker, an edge, a NATS server and PostgreSQL are killed, a replica of PostgreSQL is promoted, and a worker loses
+    its connections to NATS and to PostgreSQL. Exit code 1 if an acknowledged job is lost or duplicated, or a call fails
+    while a market moves.
     """
-    known = [*PROCESSES, *PARTITIONS]
+    known = [*PROCESSES, *PROMOTIONS, *PARTITIONS]
     kinds = kind or known
     if unknown := [name for name in kinds if name not in known]:
         fail(f"--kind: unknown kind {unknown[0]!r}; available: {', '.join(known)}", USAGE)
@@ -134,6 +154,9 @@ async def run(
         progress("Waiting until its markets are busy")
         by_kind = await _fail(busy, PROCESSES, kinds, kills)
         longest, failed = await _hand_over(busy, kills)
+        if not PROMOTIONS.keys().isdisjoint(kinds):
+            await busy.add_replica()
+            by_kind |= await _fail(busy, PROMOTIONS, kinds, kills)
         if not PARTITIONS.keys().isdisjoint(kinds):
             await busy.add_networks()
             by_kind |= await _fail(busy, PARTITIONS, kinds, kills)

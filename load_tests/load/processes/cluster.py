@@ -16,6 +16,7 @@ from nats.aio.msg import Msg
 
 from gig.v1 import bus_pb2 as pb
 from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.replication import ReplicatedPostgres
 from load_tests.load.processes.server import ServerProcess, data_directory
 from services.cluster.bus import subjects
 from services.cluster.operations import serving, standing_by
@@ -42,6 +43,7 @@ class LocalCluster:
         self.edges: dict[str, ServerProcess] = {}
         self.workers: dict[str, ServerProcess] = {}
         self._wallet: Wallet | None = None
+        self.replication: ReplicatedPostgres | None = None
 
     @property
     def wallet(self) -> Wallet:
@@ -64,10 +66,16 @@ class LocalCluster:
         self.postgres.start()
         self.nats.start()
 
+    async def add_replica(self) -> None:
+        """Start a synchronous replica of PostgreSQL. Workers that start later know both servers."""
+        self.replication = ReplicatedPostgres(self.postgres, EmbeddedPostgres(self.folder / "replica"))
+        await self.replication.replicate()
+
     async def add_worker(self, name: str, markets: Iterable[str], *flags: str) -> ServerProcess:
         """Start a worker and wait until it is ready. It serves the markets that no other worker serves."""
         named = (flag for market_id in markets for flag in ("--market", market_id))
-        flags = ("--database-url", self.postgres.dsn, *named, *flags)
+        url = self.postgres.dsn if self.replication is None else self.replication.url
+        flags = ("--database-url", url, *named, *flags)
         process = self.workers[name] = self._process("worker", name, None, *flags)
         await process.start()
         return process
@@ -90,6 +98,8 @@ class LocalCluster:
                 process.kill()
         self.nats.stop()
         self.postgres.stop()
+        if self.replication is not None:
+            self.replication.replica.stop()
 
     def tails(self) -> str:
         """Return the end of the output of each edge and worker."""

@@ -194,6 +194,14 @@ groups:
           people: "Prices, queues, messages, measures or tables may be out of date or incomplete."
           action: "The server's log has the incident. Correct its cause. A restart adds what the tables and measures lack."
           page: *page
+      - alert: EventsLost
+        expr: gig_log_lost_events_total - (gig_log_lost_events_total offset 1h or 0 * gig_log_lost_events_total) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.market }}: the database has lost {{ $value }} acknowledged events"
+          people: "Jobs, answers, payments or erasures that people saw confirmed no longer exist."
+          action: "The server's log names the events. Keep the old primary's data, notify the people concerned, and replicate synchronously."
+          page: *page
       - alert: JobsStuck
         expr: gig_attention_items{kind="stuck_job"} > 0
         for: 5m

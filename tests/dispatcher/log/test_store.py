@@ -106,10 +106,10 @@ async def test_the_latest_snapshot_is_found_also_for_an_earlier_time(store: LogS
 
 
 async def test_the_latest_snapshots_are_kept_and_some_of_the_older_ones(pool, store: LogStore, monkeypatch) -> None:
-    await store.pool.execute("UPDATE market SET last_sequence = 40 WHERE market_id = $1", store.market_id)
     monkeypatch.setattr("dispatcher.log.store.RECENT_SNAPSHOTS", 3)
     monkeypatch.setattr("dispatcher.log.store.EARLIER_SNAPSHOTS", 4)
     await store.append(worked().log)
+    await pool.execute("UPDATE market SET last_sequence = 40 WHERE market_id = $1", store.market_id)
     for sequence in range(1, 41):
         await store.save_snapshot(b"", "{}", sequence)
         rows = await pool.fetch("SELECT sequence FROM snapshot WHERE market_id = $1 ORDER BY sequence", store.market_id)

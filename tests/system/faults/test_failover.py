@@ -1,47 +1,95 @@
-"""The database fails over to its standby: the market goes on there with every event that was acknowledged."""
+"""A replica of the database is promoted: the market goes on there, and reports what the replica lacked."""
 
 from __future__ import annotations
 
-import os
 import shutil
-import signal
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
-import asyncpg
+import pytest
+from prometheus_client import CollectorRegistry
 
+from dispatcher.core.errors import MarketUnavailable
+from dispatcher.log.connecting import Connector
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
+from load_tests.load.processes.replication import ReplicatedPostgres
 from load_tests.load.processes.server import data_directory
-from tests.support.hosting import market_host, place, reachable, running_postgres, until_accepting
+from services.local.postgres import EmbeddedPostgres
+from services.worker.market_host import MarketHost
+from tests.support.hosting import calls_of, market_host, place, running_postgres, until_accepting
 
 
-async def test_a_market_goes_on_when_the_standby_of_its_database_is_promoted() -> None:
-    # Both begin as copies of the same empty database.
-    first_folder, second_folder = data_directory(), data_directory()
-    with running_postgres(first_folder) as first:
-        configuration = second_folder / "postgres" / "postgresql.auto.conf"
-        with configuration.open("a", encoding="utf-8") as file:
-            file.write(f"primary_conninfo = 'user=gig {first.dsn.rpartition('?')[2]}'\n")
-        (second_folder / "postgres" / "standby.signal").touch()
-        with running_postgres(second_folder) as second:
-            operator = await asyncpg.connect(first.dsn)
-            # An event is then acknowledged only once both servers have it.
-            await operator.execute("ALTER SYSTEM SET synchronous_standby_names = '*'")
-            await operator.execute("SELECT pg_reload_conf()")
-            async with reachable(second) as second_port, reachable(first) as first_port:
-                hosts = f"127.0.0.1:{second_port},127.0.0.1:{first_port}"
-                pool = await open_pool(f"postgresql://gig@{hosts}/postgres?target_session_attrs=read-write", 8)
-                host = market_host(pool, "failing-over")
-                await host.start()
-                await place(host, "before")
-                os.kill(first.pid, signal.SIGKILL)
-                standby = await asyncpg.connect(second.dsn)
-                await standby.execute("SELECT pg_promote()")
-                await until_accepting(host)
-                await place(host, "after")
-                assert queries.jobs(host.market).keys() == {"before", "after"}
-                await host.stop()
-                await pool.close()
-                await standby.close()
-            operator.terminate()
-    shutil.rmtree(first_folder)
-    shutil.rmtree(second_folder)
+@pytest.fixture
+async def servers() -> AsyncIterator[ReplicatedPostgres]:
+    folder = data_directory()
+    replica = EmbeddedPostgres(folder / "replica")
+    with running_postgres(folder) as primary:
+        try:
+            made = ReplicatedPostgres(primary, replica)
+            await made.replicate()
+            yield made
+        finally:
+            replica.stop()
+    shutil.rmtree(folder)
+
+
+@asynccontextmanager
+async def serving(url: str, registry: CollectorRegistry | None = None) -> AsyncIterator[MarketHost]:
+    database = Connector(url)
+    pool = await open_pool(database, 8)
+    host = market_host(pool, "paris", registry=registry)
+    host.supervision.start(database.watch())
+    try:
+        await host.start()
+        yield host
+        await host.stop()
+    finally:
+        host.supervision.cancel()
+        pool.terminate()
+
+
+async def test_nothing_is_lost_and_the_old_primary_is_not_used_when_it_wakes_up(servers: ReplicatedPostgres) -> None:
+    url = servers.url
+    async with serving(url) as host:
+        await place(host, "before")
+        await host.served.current_tables()
+        with servers.paused_primary(), calls_of(host.database.lock._confirm) as confirmed:
+            await servers.promote()
+            await confirmed.wait()
+        await place_again_until_done(host, "after")
+    async with serving(url) as restarted:
+        assert queries.jobs(restarted.market).keys() == {"before", "after"}
+
+
+async def place_again_until_done(host: MarketHost, job_id: str) -> None:
+    """Repeat a call as apps do: the market may load its log again after a failover."""
+    while True:
+        await until_accepting(host)
+        try:
+            return await place(host, job_id)
+        except MarketUnavailable:
+            continue
+
+
+@pytest.mark.parametrize("loses_epoch", [False, True])
+async def test_the_events_that_a_replica_lacked_are_reported(servers: ReplicatedPostgres, loses_epoch: bool) -> None:
+    registry = CollectorRegistry()
+    async with serving(servers.url, registry) as host:
+        await place(host, "before")
+        kept = host.market.sequence
+        await servers.fall_behind()
+        if loses_epoch:
+            await host.database.lock.begin_epoch()
+        await place(host, "lost")
+        epoch, lost = host.database.store.epoch, host.market.sequence - kept
+        with calls_of(host._readiness.open) as loaded:
+            await servers.promote()
+            await loaded.wait()
+        await place_again_until_done(host, "after")
+        assert queries.jobs(host.market).keys() == {"before", "after"}
+        assert host.database.store.epoch > epoch
+        assert (await host.database.store.event(kept + 1)).market_resumed.lost_events == lost
+        assert registry.get_sample_value("gig_log_lost_events_total", {"market": "paris"}) == lost
+        tables = await host.served.current_tables()
+        assert {row["job_id"] for row in await tables.fetch("SELECT job_id FROM job")} == {"before", "after"}

@@ -79,3 +79,21 @@ async def test_a_worker_tries_to_take_over_only_from_the_last_holder(
         with pytest.raises(StaleWriter):
             await holder.supervision.lost
         assert markets.loads == 1, "an attempt that fails costs the worker its copy of the market"
+
+
+async def test_a_worker_stops_when_it_hears_of_a_later_epoch(nats: LocalNats, markets: CountingMarkets) -> None:
+    market_id = uuid4().hex
+    async with AsyncExitStack() as stack:
+        edge, bus = [
+            await stack.enter_async_context(joined(ClusterSettings(nats=nats.urls(role)), f"{role}-{market_id}", role))
+            for role in ("edge", "worker")
+        ]
+        metrics = ReplicaMetrics(CollectorRegistry(), bus.heartbeat.presence, markets.standby_lags)
+        replica = Replica(MarketConfig(market_id, policy.load("plain")), markets, bus, f"worker-{market_id}", metrics)
+        stack.push_async_callback(end_tasks, [asyncio.create_task(replica.run())])
+        await edge.wait_for_worker(market_id, LONG_S)
+        host = markets.runtimes[market_id].host
+        replica.note_served(host.database.store.epoch - 1)
+        assert host.accepting
+        replica.note_served(host.database.store.epoch + 1)
+        assert not host.accepting

@@ -1,0 +1,94 @@
+"""A PostgreSQL primary with a streaming replica on this machine, and the steps of a failover tool."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+from urllib.parse import quote
+
+import asyncpg
+import psutil
+
+from services.local.postgres import EmbeddedPostgres, Identity
+
+CHECK_EVERY_S = 0.05
+
+
+class ReplicatedPostgres:
+    """``primary``: a server that runs. ``replica``: one that is not started yet. A promotion swaps them."""
+
+    def __init__(self, primary: EmbeddedPostgres, replica: EmbeddedPostgres) -> None:
+        self.primary, self.replica = primary, replica
+        self._started = False
+
+    @property
+    def url(self) -> str:
+        """Return a URL with both servers, the primary first."""
+        hosts = ",".join(quote(server.dsn.rpartition("=")[2], safe="") for server in (self.primary, self.replica))
+        return f"postgresql://gig@{hosts}/postgres?target_session_attrs=read-write"
+
+    async def replicate(self) -> None:
+        """Make the replica a synchronous copy of the primary. After a promotion, this ends the old primary."""
+        if self.replica.alive:
+            os.kill(self.replica.pid, signal.SIGQUIT)
+        while self.replica.alive:
+            await asyncio.sleep(CHECK_EVERY_S)
+        await asyncio.to_thread(self._copy)
+        (self.replica.respawn if self._started else self.replica.start)()
+        self._started = True
+        await _run(self.primary, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()")
+        while not await _run(self.primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'"):
+            await asyncio.sleep(CHECK_EVERY_S)
+
+    async def fall_behind(self) -> None:
+        """Stop replicating, so that a promotion loses all later writes."""
+        await _run(self.primary, "ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
+        await _run(self.replica, "ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
+        while await _run(self.primary, "SELECT count(*) FROM pg_stat_replication"):
+            await asyncio.sleep(CHECK_EVERY_S)
+
+    @contextmanager
+    def paused_primary(self) -> Iterator[None]:
+        """Pause all processes of the primary during the block. Its connections stay open."""
+        server = psutil.Process(self.primary.pid)
+        server.suspend()
+        processes = [server, *server.children()]
+        try:
+            _signal(processes, signal.SIGSTOP)
+            yield
+        finally:
+            _signal(processes, signal.SIGCONT)
+
+    async def promote(self) -> None:
+        """Make the replica the primary, and do nothing about the old one."""
+        await _run(self.replica, "SELECT pg_promote()")
+        self.primary, self.replica = self.replica, self.primary
+
+    def _copy(self) -> None:
+        folder, user = self.replica.data_dir / "postgres", Identity.choose()
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(mode=0o700, parents=True)
+        os.chown(folder, user.uid, user.gid)
+        options = "-d", self.primary.dsn, "-D", str(folder), "--write-recovery-conf", "--checkpoint=fast", "--no-sync"
+        subprocess.run([self.primary.programs() / "pg_basebackup", *options], check=True, cwd="/", **user.popen)
+
+
+def _signal(processes: list[psutil.Process], number: signal.Signals) -> None:
+    for process in processes:
+        with suppress(psutil.NoSuchProcess):
+            process.send_signal(number)
+
+
+async def _run(server: EmbeddedPostgres, *statements: str) -> Any:
+    """Run statements, and return the value of the last one."""
+    connection = await asyncpg.connect(server.dsn)
+    try:
+        return [await connection.fetchval(statement) for statement in statements][-1]
+    finally:
+        await connection.close()
