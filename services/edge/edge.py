@@ -162,7 +162,7 @@ class Edge:
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,
             public_url=settings.public_url,
-            redirects=self._provider and Redirects(settings, config.tokens, self._provider),
+            redirects=Redirects(settings, config.tokens, self._provider) if self._provider else None,
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
         self._following: asyncio.Task[None] | None = None

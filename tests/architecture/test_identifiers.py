@@ -15,6 +15,10 @@ TAKES_APART = frozenset(
 APP = "a request_id, which an app chooses for its own calls and nobody takes apart"
 # (file, expression) -> why this one is safe.
 ALLOWED = {
+    (
+        "services/edge/pages/redirects.py",
+        "f\"{quote(client_id, safe='')}:{quote(secret, safe='')}\"",
+    ): "HTTP Basic authentication, with both parts escaped",
     ("dispatcher/core/ids.py", "f'{market_id}-{characters}'"): "a token holds no hyphen",
     ("dispatcher/core/ids.py", "record_id.rpartition('-')"): "a token holds no hyphen",
     ("dispatcher/explain/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
