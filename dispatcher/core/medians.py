@@ -63,14 +63,14 @@ class Recent:
     @cached_property
     def _middle(self) -> tuple[Observation, Observation]:
         """The two values around the median. An upper bound of a duration is a lower bound of its negative."""
-        seconds, is_bound = np.array(self.observations).T
+        seconds, is_bound = map(np.array, zip(*self.observations, strict=True))
         negatives, share_below = survival(-seconds[is_bound == 0], -seconds[is_bound == 1])
-        descending = [Observation(-int(negative)) for negative in negatives]
         share = BELOW_BOUND if len(negatives) < FEW_EXACT * len(seconds) else 1
-        descending.append(Observation(round(share * int(seconds.min())), is_bound=not descending))
+        least = Observation(round(share * int(seconds.min())), is_bound=not len(negatives))
         # The two differ if exactly half lies below a value.
-        lower, upper = (np.count_nonzero(share_below > half) for half in (0.5 - 1e-9, 0.5 + 1e-9))
-        return descending[lower], descending[upper]
+        ranks = (np.count_nonzero(share_below > half) for half in (0.5 - 1e-9, 0.5 + 1e-9))
+        lower, upper = (Observation(-int(negatives[rank])) if rank < len(negatives) else least for rank in ranks)
+        return lower, upper
 
 
 @dataclass(slots=True)
