@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
+from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
@@ -53,7 +54,8 @@ def offer_made(state: MarketState, event: Event) -> None:
         job.state = lifecycle.OFFERED
         job.courier_id, job.offer_id = offer.courier_id, offer.offer_id
         state.queue.pop(job.job_id)
-    courier = state.couriers[offer.courier_id]
+    # A message never frees what its changed fields have used. Without a new copy, it would grow with every job.
+    courier = state.couriers[offer.courier_id] = copied(state.couriers[offer.courier_id])
     courier.offer_id = offer.offer_id
     refresh_courier(state, courier)
 

@@ -1,0 +1,67 @@
+"""A market whose people stay the same needs no more memory from day to day."""
+
+from __future__ import annotations
+
+from collections.abc import Sized
+from dataclasses import fields, is_dataclass
+
+from google.protobuf.message import Message
+
+from dispatcher.core import commands
+from dispatcher.market import queries
+from dispatcher.measures import Measures
+from gig.v1 import rating_service_pb2 as rating_pb
+from tests.support.kit import Bench, call_by, spec
+
+# Parts with a limit that these days do not reach: a number of recent values, or four weeks for reminders.
+FILLING = ("arrivals.errors", "snapshot.learned_groups", "Areas.ended", "records.reminders")
+
+
+def work_a_day(bench: Bench, day: int) -> None:
+    """Let the courier complete a job, which its client rates, and let the client cancel another one."""
+    done, cancelled = f"done-{day}", f"cancelled-{day}"
+    bench.do(commands.PlaceJob(request=call_by("ann", done), job_id=done, client_id="ann", spec=spec()))
+    bench.round()
+    bench.answer(bench.job(done).offer_id, "bo")
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.wait(400)
+        bench.progress(step, done, "bo")
+    bench.do(commands.RateJob(rating=rating_pb.Rating(job_id=done, rater=1, rater_id="ann", stars=5)))
+    bench.place(cancelled)
+    bench.do(commands.CancelJob(job_id=cancelled, client_id="ann"))
+
+
+def sizes(part: object, path: str) -> dict[str, int]:
+    """Return the length of each collection in a part of the state, by its path."""
+    if isinstance(part, Message):
+        inner = {field.name: value for field, value in part.ListFields()}
+    elif is_dataclass(part):
+        inner = {field.name: getattr(part, field.name) for field in fields(part)}
+    else:
+        return {path: len(part)} if isinstance(part, Sized) and not isinstance(part, str | bytes) else {}
+    below = (sizes(value, f"{path}.{name}") for name, value in inner.items())
+    return {name: size for found in below for name, size in found.items() if not name.endswith(FILLING)}
+
+
+def test_no_part_of_the_state_the_snapshot_or_the_measures_grows_with_the_days() -> None:
+    bench, measures, days = Bench(), Measures(), []
+    for day in range(10):
+        bench.online("bo")
+        work_a_day(bench, day)
+        bench.do(commands.GoOffline(courier_id="bo", reason="home"))
+        for event in bench.log[measures.sequence :]:
+            measures.apply(event)
+        bench.market.next_due()
+        parts = {"state": bench.market.state, "snapshot": bench.market.snapshot(), **measures._parts}
+        days.append({path: size for name, part in parts.items() for path, size in sizes(part, name).items()})
+        bench.wait(86_400)
+    assert days[-1]["state.jobs"] == 2
+    assert {path for path, size in days[-1].items() if size > days[4].get(path, 0)} == set()
+
+
+def test_the_record_of_a_courier_is_renewed_during_a_shift_because_messages_only_grow() -> None:
+    bench = Bench()
+    bench.online("bo")
+    first = queries.courier(bench.market, "bo")
+    work_a_day(bench, 0)
+    assert queries.courier(bench.market, "bo") is not first
