@@ -1,7 +1,10 @@
 """`gig bench restart`: time until a market with a long log serves again, and delays that snapshots cause.
 
-``restart_s``: from the start of the process until it serves, after SIGKILL, with ``tail`` events since the snapshot.
-``fresh_s``: the same on a new data directory. ``lag_ms``: how late the event loop wakes up, with and without snapshots.
+``restarts_s``: from the start of the process until the response to a PlaceJob, with ``tail`` events since the snapshot.
+At the first restart (``first_s``) the tables lack these events; ``tables_s``: until a call has read them. Later ones
+follow SIGKILL (median: ``later_s``). ``restart_s``: the median of all.
+``fresh_s``: until a server is ready on a new data directory.
+``lag_ms``: how late the event loop wakes up, with and without snapshots.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from collections.abc import Coroutine, Iterator
 from pathlib import Path
 from typing import Annotated, Any
 
+import grpc
 import numpy as np
 import typer
 from prometheus_client import CollectorRegistry
@@ -25,10 +29,13 @@ from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import Market
 from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_service_pb2 as pb
+from gig.v1 import job_service_pb2_grpc as rpc
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
 from load_tests.load.people.clients import place_request
 from load_tests.load.processes.server import UNLIMITED, ServerProcess, scratch_directory
 from load_tests.research.simulation.busy_market import BusyMarket
+from services.client.messages import new_request_id
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
@@ -58,7 +65,7 @@ async def run(
         progress(f"Storing {len(log):,} events")
         await _store(folder, log, tail)
         progress("Restarting")
-        restarts = [await _restarted(folder) for _ in range(3)]
+        restarts, tables = zip(*[await _restarted(folder) for _ in range(3)], strict=True)
         progress("Starting on new data directories")
         fresh = [await _started_fresh() for _ in range(3)]
         progress("Taking snapshots")
@@ -67,6 +74,9 @@ async def run(
             "events": len(log),
             "live_jobs": live,
             "tail": tail,
+            "first_s": round(restarts[0], 2),
+            "later_s": round(float(np.median(restarts[1:])), 2),
+            "tables_s": round(tables[0], 2),
             "restart_s": round(float(np.median(restarts)), 2),
             "restarts_s": [round(seconds, 2) for seconds in restarts],
             "fresh_s": round(float(np.median(fresh)), 2),
@@ -114,15 +124,21 @@ def _server(folder: Path, *flags: str) -> ServerProcess:
     return ServerProcess("--market", MARKET, *UNLIMITED, *flags, data_dir=folder, output=folder / "server.log")
 
 
-async def _restarted(folder: Path) -> float:
-    """Return the seconds until the server serves, then kill it, so that the next one finds almost the same log."""
+async def _restarted(folder: Path) -> tuple[float, float]:
+    """Return the seconds until a command is durable, and until the tables are read. Then kill the server."""
     server = _server(folder, "--snapshot-every", "1000000")
     began = time.perf_counter()
     await server.start()
-    seconds = time.perf_counter() - began
-    server.kill()
-    await server.wait()
-    return seconds
+    try:
+        async with grpc.aio.insecure_channel(server.target) as channel:
+            jobs, metadata = rpc.JobServiceStub(channel), server.wallet.client("ann")
+            await jobs.PlaceJob(place_request("ann", new_request_id()), metadata=metadata)
+            durable_s = time.perf_counter() - began
+            await jobs.ListJobs(pb.ListJobsRequest(client_id="ann"), metadata=metadata)
+            return durable_s, time.perf_counter() - began
+    finally:
+        server.kill()
+        await server.wait()
 
 
 async def _started_fresh() -> float:
@@ -149,7 +165,7 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
     try:
         await host.start()
         await host.served.current_tables()
-        maker = Snapshots(host.served, lambda: host.memory, host.snapshots, postgres.dsn)
+        maker = Snapshots(host.served, host.snapshots, postgres.dsn)
         during, seconds = await _ticked(_make(host, maker, snapshots))
         calm, _ = await _ticked(asyncio.sleep(seconds))
         return {"without": _percentiles(calm), "with": _percentiles(during)}

@@ -8,6 +8,7 @@ import math
 import secrets
 from collections import defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -234,7 +235,8 @@ class MarketHost:
         self.sessions.end_streams()
         try:
             await self.memory.writer.wait_until_durable(self.market.sequence)
-            await asyncio.wait_for(self.memory.projector.wait_until_written(self.market.sequence), TABLES_LIMIT_S)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self.memory.projector.wait_until_written(self.market.sequence), TABLES_LIMIT_S)
             await self.save_snapshot()
         except (DispatchError, *DATABASE_ERRORS) as error:
             log.warning("Final snapshot failed; the log is intact: %s", redact_error(error))
@@ -278,7 +280,7 @@ class MarketHost:
         await self._end_following()  # last, because it waits for a load in progress
 
     async def save_snapshot(self) -> None:
-        """Save a snapshot of the present state. All events must be durable and in the tables."""
+        """Save a snapshot of the present state. All events must be durable."""
         measures = None if Loop.MEASURES in self.failures.failed else self.measures
         await save_snapshot(self.database.store, self.market, measures)
         self.snapshots.saved(self.market.sequence)

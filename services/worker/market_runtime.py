@@ -177,7 +177,7 @@ class MarketRuntime:
         )
         self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
         self._erasures = Erasures(host.erasure_parts, dsn)
-        snapshots = Snapshots(host.served, lambda: host.memory, host.snapshots, dsn)
+        snapshots = Snapshots(host.served, host.snapshots, dsn)
         self._periodic_tasks = (shared.snapshots, snapshots), (shared.retention, Retention(host.served, dsn))
         no_offers = NoOffers(dsn, config.table, shared.rerun_process)
         self._addresses = _address_source(config, shared)

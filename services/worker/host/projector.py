@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 import asyncpg
 
@@ -34,11 +35,27 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
+async def _pause_after(error: Exception) -> None:
+    """Wait before the next attempt to reach the database."""
+    if _is_cancelled():
+        raise asyncio.CancelledError from error
+    log.warning("the projections wait for the database: %s", redact_error(error))
+    await asyncio.sleep(RETRY_S)
+
+
 def _is_caused_by_rows(error: Exception) -> bool:
     """Return whether the rows caused the error. The same rows would then fail again, and others would not."""
     if isinstance(error, asyncpg.PostgresError) and error.sqlstate is not None:
         return str(error.sqlstate)[:2] not in TEMPORARY
     return not isinstance(error, DATABASE_ERRORS)
+
+
+@dataclass(frozen=True, slots=True)
+class Backlog:
+    """The events up to ``last``, which are only on the log. ``replay(after, last)`` yields those that follow one."""
+
+    last: int
+    replay: Callable[[int, int], AsyncIterator[AppliedEvent]]
 
 
 class Projector:
@@ -48,14 +65,18 @@ class Projector:
     sequence in the database stays before the event, so that the next load of the market writes the rows from the log.
 
     ``on_lost_rows``: called at the end of ``run`` if a crash of the database has lost rows. The market must then load
-    its log again.
+    its log again. ``backlog``: the events before the added ones. ``run`` first writes those that the tables lack.
     """
 
     def __init__(
-        self, projections: Projections, failures: Failures, on_lost_rows: Callable[[TablesBehind], None] | None = None
+        self,
+        projections: Projections,
+        failures: Failures,
+        on_lost_rows: Callable[[TablesBehind], None] | None = None,
+        backlog: Backlog | None = None,
     ) -> None:
         self._projections, self._failures, self._on_lost_rows = projections, failures, on_lost_rows
-        self._sequence = projections.sequence
+        self._sequence, self._backlog = projections.sequence, backlog
         self._waiting: list[AppliedEvent] = []
         self._first_refused = FROM_THE_END
         self._advanced = asyncio.Condition()
@@ -66,11 +87,6 @@ class Projector:
     def sequence(self) -> int:
         """Return the last event that the tables show. Rows of refused events up to it are missing."""
         return self._sequence
-
-    @property
-    def has_batch(self) -> bool:
-        """Return whether the waiting events fill a transaction."""
-        return len(self._waiting) >= BATCH
 
     def add(self, batch: Sequence[AppliedEvent]) -> None:
         """Add events in the order of the log. Ignore events that are already in the tables."""
@@ -96,29 +112,44 @@ class Projector:
             self._advanced.notify_all()
 
     async def run(self) -> None:
-        while True:
-            await self._wanted.wait()
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._awaited.wait(), COLLECT_S)
-            self._wanted.clear()
-            self._awaited.clear()
-            try:
-                await self.flush()
-            except TablesBehind as error:
-                if self._on_lost_rows is None:
-                    raise
-                self._on_lost_rows(error)
-                return
+        """Write rows until cancelled. Raises DamagedLog if an event of the backlog cannot be replayed."""
+        try:
+            if self._backlog is not None:
+                await self._catch_up(self._backlog)
+            while True:
+                await self._wanted.wait()
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._awaited.wait(), COLLECT_S)
+                self._wanted.clear()
+                self._awaited.clear()
+                waiting, self._waiting = self._waiting, []
+                for start in range(0, len(waiting), BATCH):
+                    await self._advance(waiting[start : start + BATCH])
+        except TablesBehind as error:
+            if self._on_lost_rows is None:
+                raise
+            self._on_lost_rows(error)
 
-    async def flush(self) -> None:
-        """Write the events that were added, in batches. None is dropped."""
-        waiting, self._waiting = self._waiting, []
-        for start in range(0, len(waiting), BATCH):
-            batch = waiting[start : start + BATCH]
-            await self._write(batch)
-            self._sequence = batch[-1].event.sequence
-            async with self._advanced:
-                self._advanced.notify_all()
+    async def _catch_up(self, backlog: Backlog) -> None:
+        """Write the rows of the backlog that the tables lack. If the log cannot be read, try again."""
+        while self._sequence < backlog.last:
+            log.info("the tables catch up from event %d to %d; calls that read them wait", self._sequence, backlog.last)
+            batch = []
+            try:
+                async for applied in backlog.replay(self._sequence, backlog.last):
+                    batch.append(applied)
+                    if len(batch) == BATCH or applied.event.sequence == backlog.last:
+                        await self._advance(batch)
+                        batch = []
+            except DATABASE_ERRORS as error:
+                await _pause_after(error)
+
+    async def _advance(self, batch: list[AppliedEvent]) -> None:
+        """Write the next events, and wake the readers that wait for them."""
+        await self._write(batch)
+        self._sequence = batch[-1].event.sequence
+        async with self._advanced:
+            self._advanced.notify_all()
 
     async def _write(self, waiting: list[AppliedEvent]) -> None:
         """Write all events in one transaction. If it fails, halve the batch until only refused events are left out."""
@@ -153,7 +184,6 @@ class Projector:
                     raise asyncio.CancelledError from error
                 if _is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(waiting) > 1):
                     return error
-                log.warning("the projections wait for the database: %s", redact_error(error))
-                await asyncio.sleep(RETRY_S)
+                await _pause_after(error)
             else:
                 return None

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from concurrent.futures import BrokenExecutor
 
+from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.privacy.retention import apply_retention
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import open_pool
@@ -34,11 +35,12 @@ class Retention(PeriodicTask):
     async def _retain(self, privacy: policy_pb.PrivacyPolicy, numbers: dict[str, int]) -> None:
         market_id, now_us = self._served.market_id, self._served.clock.now()
         try:
+            await self._served.current_tables()  # rows that are written later would keep their exact positions
             counts = await in_child(
                 retain_in_process, self._dsn, market_id, privacy.SerializeToString(), now_us, numbers
             )
             log.info("retention: %s", ", ".join(f"{count} events {stage}" for stage, count in counts.items()))
-        except (BrokenExecutor, *DATABASE_ERRORS) as error:
+        except (MarketUnavailable, BrokenExecutor, *DATABASE_ERRORS) as error:
             log.warning("retention was interrupted and continues the next time: %s", redact_error(error))
 
 

@@ -16,9 +16,10 @@ from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.failures import Failures, Loop
+from services.worker.host.applied_event import AppliedEvent, applied
 from services.worker.host.memory import Database
-from services.worker.host.projector import Projector
-from services.worker.recovery.market_copy import MarketCopy
+from services.worker.host.projector import Backlog, Projector
+from services.worker.recovery.market_copy import MAX_WAITING, MarketCopy
 from services.worker.recovery.repair import replay_error
 from services.worker.recovery.snapshots import SnapshotSchedule, restore_latest, save_snapshot
 from services.worker.streams.messages import EVENTS, RecentMessages
@@ -45,8 +46,7 @@ class Loaded:
 class Loader:
     """Loads a market from its log.
 
-    ``on_lost_rows``: called if the tables lose events that they
-    had.
+    ``on_lost_rows``: called if the tables lose events that they had.
     """
 
     database: Database
@@ -55,18 +55,37 @@ class Loader:
     on_lost_rows: Callable[[TablesBehind], None]
 
     async def load(self, copy: MarketCopy | None = None) -> Loaded:
-        """Load the market, and make this process the only writer.
+        """Load the market, and make this process the only writer. Its projector writes the rows that the tables lack.
 
         ``copy``: a recent copy of the market. It saves most of the loading if the log continues it.
 
         Raises DamagedLog, and MarketHeld if another process serves the market.
         """
-        while True:
-            try:
-                return await self._load_once(copy)
-            except TablesBehind as error:
-                log.warning("%s: loading the market again", error)
-                copy = None
+        await self.database.lock.acquire()
+        store, projections, failures = self.database.store, self.database.projections, self.failures
+        await self.database.lock.begin_epoch()
+        if await upgrade_log(store):
+            copy = None
+        failures.failed.discard(Loop.TABLES)
+        in_tables = await projections.load()
+        if copy is None or not await self._catch_up(copy):
+            failures.failed.discard(Loop.MEASURES)
+            copy = await self._restore(store, in_tables, store.last_sequence)
+            self.snapshots.saved(copy.market.sequence)
+        else:
+            self.snapshots.saved(await _latest_snapshot(store))
+        market, measures = copy.market, copy.measures
+        if market.sequence < store.last_sequence:
+            async for event in store.read(market.sequence):
+                self._add(copy, event)
+                if self.snapshots.is_overdue(event.sequence):
+                    await self._save_snapshot(market, measures)
+        if market.sequence < store.last_sequence:
+            raise _missing(store, market)
+        backlog = Backlog(min(copy.waiting_after, market.sequence), self._replay)
+        projector = Projector(projections, failures, self.on_lost_rows, backlog)
+        projector.add(copy.waiting)
+        return Loaded(market, measures, projector, copy.recent)
 
     async def copy(self) -> MarketCopy:
         """Return the market as of now, while another process writes it. Raises as ``load``, except MarketHeld."""
@@ -85,46 +104,27 @@ class Loader:
         return await self._restore(reader, FROM_THE_END, FROM_THE_END)
 
     async def advance(self, copy: MarketCopy, reader: LogReader, last: int) -> None:
-        """Add the events up to ``last`` to a copy, and yield to the event loop every SLICE_S seconds."""
-        pause_s = monotonic() + SLICE_S
+        """Add the events up to ``last`` to a copy."""
         async for event in _read_until(reader, copy.market.sequence, last):
             self._add(copy, event)
-            if monotonic() >= pause_s:
-                await asyncio.sleep(0)
-                pause_s = monotonic() + SLICE_S
 
-    async def _load_once(self, copy: MarketCopy | None) -> Loaded:
-        """Load the market. Raises TablesBehind if the database crashes meanwhile and loses rows."""
-        await self.database.lock.acquire()
-        store, projections, failures = self.database.store, self.database.projections, self.failures
-        await self.database.lock.begin_epoch()
-        if await upgrade_log(store):
-            copy = None
-        failures.failed.discard(Loop.TABLES)
-        in_tables = await projections.load()
-        if copy is None or in_tables < copy.in_tables or not await self._catch_up(copy):
-            failures.failed.discard(Loop.MEASURES)
-            copy = await self._restore(store, in_tables, store.last_sequence)
-            self.snapshots.saved(copy.market.sequence)
-        else:
-            copy.forget_written(in_tables)
-            self.snapshots.saved(await _latest_snapshot(store))
-        projector = Projector(projections, failures, on_lost_rows=self.on_lost_rows)
-        market, measures = copy.market, copy.measures
-        if market.sequence < store.last_sequence:
-            async for event in store.read(market.sequence):
-                self._add(copy, event)
-                projector.add(copy.take_waiting())
-                if projector.has_batch:
-                    await projector.flush()
-                # Save snapshots during the load too, so that a server that is killed often does not replay the same
-                # events.
-                if event.sequence == projections.sequence and self.snapshots.is_due(event.sequence):
-                    await self._save_snapshot(market, measures)
-        projector.add(copy.take_waiting())
-        if market.sequence < store.last_sequence:
-            raise DamagedLog(store.market_id, market.sequence + 1, "missing", "the row is missing")
-        return Loaded(market, measures, projector, copy.recent)
+    async def _replay(self, after: int, last: int) -> AsyncIterator[AppliedEvent]:
+        """Yield the events above ``after``, up to ``last``, for the tables. Raises DamagedLog.
+
+        An event's rows need the state right after that event, so this replays a second market from an earlier snapshot.
+        """
+        store = self.database.store
+        market, _ = await restore_latest(store, before=after + 1)
+        async for event in _read_until(store, market.sequence, last):
+            try:
+                market.apply([event])
+                change = applied(market, event) if event.sequence > after else None
+            except Exception as error:  # a damaged event can raise any exception
+                raise replay_error(store.market_id, event, error) from None
+            if change is not None:
+                yield change
+        if market.sequence < last:
+            raise _missing(store, market)
 
     async def _catch_up(self, copy: MarketCopy) -> bool:
         """Add the remaining events to a copy. Return False if the log does not continue the copy."""
@@ -145,6 +145,7 @@ class Loader:
             if event.sequence > copy.market.sequence:
                 self._add(copy, event)
         copy.forget_written(news.in_tables)
+        copy.market.next_due()  # drops the deadlines that no longer apply, as the writer's driver does
         return True
 
     def _add(self, copy: MarketCopy, event: events_pb.Event) -> None:
@@ -154,11 +155,11 @@ class Loader:
             raise replay_error(self.database.store.market_id, event, error) from None
 
     async def _restore(self, reader: LogReader, in_tables: int, last_sequence: int) -> MarketCopy:
-        """Return the market of the latest snapshot at or before ``in_tables``, the last event in the tables."""
-        # An event's rows need the state right after that event, so begin at a snapshot before the first missing rows.
-        market, saved_measures = await restore_latest(reader, before=in_tables + 1)
+        """Return the market of the latest snapshot. ``in_tables``: the last event in the tables."""
+        market, saved_measures = await restore_latest(reader)
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
-        copy = MarketCopy(market, measures, self.failures, in_tables, max(last_sequence - EVENTS, 0))
+        waiting_after = max(in_tables, market.sequence, last_sequence - MAX_WAITING)
+        copy = MarketCopy(market, measures, self.failures, waiting_after, max(last_sequence - EVENTS, 0))
         if market.sequence > copy.recent_after:
             async for event in _read_until(reader, copy.recent_after, market.sequence):
                 copy.recall(event)
@@ -192,11 +193,20 @@ class Loader:
 
 
 async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[events_pb.Event]:
-    """Yield the events with a sequence above ``after``, up to ``last``."""
+    """Yield the events with a sequence above ``after``, up to ``last``. Let other tasks run every SLICE_S seconds."""
+    pause_s = monotonic() + SLICE_S
     async for event in reader.read(after):
         if event.sequence > last:
             return
         yield event
+        if monotonic() >= pause_s:
+            await asyncio.sleep(0)
+            pause_s = monotonic() + SLICE_S
+
+
+def _missing(reader: LogReader, market: Market) -> DamagedLog:
+    """Return the error for a log that ends too early, after the market's last event."""
+    return DamagedLog(reader.market_id, market.sequence + 1, "missing", "the row is missing")
 
 
 async def _latest_snapshot(store: LogReader) -> int:

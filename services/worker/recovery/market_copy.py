@@ -16,22 +16,22 @@ from services.worker.host.applied_event import AppliedEvent, applied
 from services.worker.streams.messages import RecentMessages
 from services.worker.streams.publication import apply_to_measures
 
-# Events that are kept for the tables. If the tables lack more, the next writer loads them from the log.
-MAX_WAITING = 50_000
+# Events that are kept for the tables. If the tables lack more, the next writer replays them while it serves.
+MAX_WAITING = 5_000
 
 
 class MarketCopy:
-    """``in_tables``: the tables show all events up to here, and ``waiting`` has all later ones.
+    """``waiting``: all events after ``waiting_after``, for the tables.
 
     ``rewritten``: as in LogNews, when this copy was made. ``recent``: the messages after event ``recent_after``, which
     couriers may have missed.
     """
 
     def __init__(
-        self, market: Market, measures: Measures, failures: Failures, in_tables: int, recent_after: int
+        self, market: Market, measures: Measures, failures: Failures, waiting_after: int, recent_after: int
     ) -> None:
         self.market, self.measures, self._failures = market, measures, failures
-        self.in_tables, self.recent_after, self.rewritten = in_tables, recent_after, 0
+        self.waiting_after, self.recent_after, self.rewritten = waiting_after, recent_after, 0
         self.recent = RecentMessages()
         self.waiting: list[AppliedEvent] = []
 
@@ -39,11 +39,11 @@ class MarketCopy:
         """Apply the next event. A damaged event can raise any exception."""
         self.market.apply([event])
         apply_to_measures(self.measures, event, self._failures)
-        if event.sequence > min(self.in_tables, self.recent_after):
+        if event.sequence > min(self.waiting_after, self.recent_after):
             change = applied(self.market, event)
             if event.sequence > self.recent_after:
                 self.recent.add(change)
-            if event.sequence > self.in_tables:
+            if event.sequence > self.waiting_after:
                 self.waiting.append(change)
 
     def recall(self, event: events_pb.Event) -> None:
@@ -51,17 +51,12 @@ class MarketCopy:
         with suppress(NotFound):  # the market no longer knows the courier
             self.recent.add(applied(self.market, event))
 
-    def take_waiting(self) -> Sequence[AppliedEvent]:
-        """Return the events that the tables lack, and forget them."""
-        waiting, self.waiting = self.waiting, []
-        return waiting
-
     def forget_written(self, in_tables: int) -> None:
         """Forget the events that the tables show by now, and the oldest if there are too many."""
-        last = max(in_tables, self.waiting[-MAX_WAITING].event.sequence - 1 if len(self.waiting) >= MAX_WAITING else 0)
+        last = max(in_tables, self.market.sequence - MAX_WAITING)
         if self.waiting and self.waiting[0].event.sequence <= last:
             self.waiting = [change for change in self.waiting if change.event.sequence > last]
-        self.in_tables = max(self.in_tables, last)
+        self.waiting_after = max(self.waiting_after, last)
 
     def continues(self, news: LogNews, events: Sequence[events_pb.Event]) -> bool:
         """Return whether the events continue this copy. They must begin with the copy's last event.

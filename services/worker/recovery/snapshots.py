@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
 
 from dispatcher.log.sql import DATABASE_ERRORS, query
@@ -18,7 +17,6 @@ from gig.v1 import events_pb2 as events_pb
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.tasks import PeriodicTask
 from services.runtime.warm_process import in_child
-from services.worker.host.memory import Memory
 from services.worker.host.served_market import ServedMarket
 
 log = logging.getLogger(__name__)
@@ -28,6 +26,8 @@ log = logging.getLogger(__name__)
 
 # The default number of events between two snapshots.
 SNAPSHOT_EVERY = 25_000
+# After this many intervals, a snapshot is overdue. One that is only due can wait until the market is served.
+OVERDUE = 2
 # Saved instead of measures that lack an event. The next start computes the measures from the log.
 INCOMPLETE = ""
 
@@ -45,16 +45,17 @@ class SnapshotSchedule:
     def is_due(self, sequence: int) -> bool:
         return sequence >= self.sequence + self.every
 
+    def is_overdue(self, sequence: int) -> bool:
+        """Return whether a load must save a snapshot before it serves, as after many crashes in a row."""
+        return sequence >= self.sequence + OVERDUE * self.every
+
     def saved(self, sequence: int) -> None:
         """Begin the next interval at this event, after a snapshot was saved or could not be saved."""
         self.sequence = sequence
 
 
 async def save_snapshot(store: LogStore, market: Market, measures: Measures | None) -> None:
-    """Save a snapshot of the market. The tables must show all its events, because a load writes only later rows.
-
-    ``measures``: None if they lack an event.
-    """
+    """Save a snapshot of the market, whose events must be durable. ``measures``: None if they lack an event."""
     body = market.snapshot().SerializeToString(deterministic=True)
     await store.save_snapshot(body, INCOMPLETE if measures is None else measures.to_json(), market.sequence)
 
@@ -90,27 +91,19 @@ CHECK_EVERY_S = 1.0
 
 
 class Snapshots(PeriodicTask):
-    """Saves a snapshot whenever the schedule requires one. ``memory``: returns the market that is in memory now."""
+    """Saves a snapshot whenever the schedule requires one."""
 
-    def __init__(
-        self,
-        served: ServedMarket,
-        memory: Callable[[], Memory],
-        schedule: SnapshotSchedule,
-        dsn: str,
-    ) -> None:
-        self._served, self._dsn = served, dsn
-        self._memory, self._schedule = memory, schedule
+    def __init__(self, served: ServedMarket, schedule: SnapshotSchedule, dsn: str) -> None:
+        self._served, self._schedule, self._dsn = served, schedule, dsn
 
     def is_due(self) -> bool:
-        return self._served.accepting and self._schedule.is_due(self._memory().projector.sequence)
+        return self._served.accepting and self._schedule.is_due(self._served.durable_sequence)
 
     async def work(self) -> None:
-        # A load writes the tables from the snapshot on, so the snapshot must not be ahead of them.
-        await self.save(self._memory().projector.sequence)
+        await self.save(self._served.durable_sequence)
 
     async def save(self, sequence: int) -> None:
-        """Save a snapshot as of the event ``sequence``, which must be durable and in the tables.
+        """Save a snapshot as of the event ``sequence``, which must be durable.
 
         Erasures wait until it is saved, so that no snapshot contains an erased name.
         """

@@ -4,20 +4,28 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
 
 import asyncpg
 import pytest
 
-from dispatcher.core.errors import TablesBehind
+from dispatcher.core import commands
+from dispatcher.core.errors import MarketUnavailable, TablesBehind
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.store import LogStore
+from dispatcher.market import Market
 from gig.v1 import events_pb2 as events_pb
 from services.worker.failures import Loop
 from services.worker.host import projector
+from services.worker.host.applied_event import AppliedEvent
 from services.worker.market_host import MarketHost
+from services.worker.privacy.erasures import Erasures
 from services.worker.recovery import loading, market_copy
-from tests.support.hosting import market_host
+from services.worker.recovery.loading import Loader
+from services.worker.recovery.restoring import restore
+from tests.support.hosting import hosted, market_host, place, until_accepting
+from tests.support.kit import call_by, spec
 from tests.support.poison import valid_day
 
 DAY = valid_day()
@@ -112,18 +120,23 @@ async def test_a_load_writes_a_long_backlog_in_batches(pool, market, monkeypatch
     assert max(after - before for before, after in itertools.pairwise(written)) <= 7
 
 
-async def test_a_load_begins_again_if_the_database_loses_rows_meanwhile(pool, market, monkeypatch) -> None:
+async def test_the_market_loads_again_if_the_database_loses_rows_meanwhile(pool, market, monkeypatch) -> None:
     write, lost = Projections.write, [TablesBehind(market, 7)]
 
     async def crashing(projections: Projections, rows: Rows, complete_until: int) -> None:
         if projections.sequence and lost:
+            await serving.wait()
             raise lost.pop()
         await write(projections, rows, complete_until)
 
     monkeypatch.setattr(projector, "BATCH", 7)
     monkeypatch.setattr(Projections, "write", crashing)
-    host = await served(pool, market)
-    assert not lost
+    serving = asyncio.Event()
+    async with hosted(pool, market) as host:
+        serving.set()
+        with pytest.raises(MarketUnavailable, match="try again"):
+            await host.served.current_tables()
+        await until_accepting(host)
     assert host.database.projections.sequence == host.market.sequence
 
 
@@ -145,4 +158,111 @@ async def test_a_load_makes_rows_only_for_events_that_the_tables_lack(pool, mark
     await pool.execute("DELETE FROM snapshot WHERE market_id = $1", market)
     monkeypatch.setattr(loading, "EVENTS", 0)  # do not look for messages that couriers have missed
     monkeypatch.setattr(market_copy, "applied", None)
+    monkeypatch.setattr(loading, "applied", None)
     await served(pool, market)
+
+
+# --- Tables that are far behind
+
+
+@pytest.fixture
+def limit(monkeypatch: pytest.MonkeyPatch) -> Limit:
+    """Let a load keep few events for the tables, and write them in small batches up to a limit."""
+    limit, write = Limit(), Projections.write
+
+    async def limited(projections: Projections, rows: Rows, complete_until: int | None = None) -> None:
+        if rows.sequence > limit.sequence:
+            limit.reached.set()
+            await limit.lifted.wait()
+        await write(projections, rows, complete_until)
+
+    for module in (loading, market_copy):
+        monkeypatch.setattr(module, "MAX_WAITING", 5)
+    monkeypatch.setattr(projector, "BATCH", 7)
+    monkeypatch.setattr(Projections, "write", limited)
+    return limit
+
+
+@dataclass
+class Limit:
+    """Rows after ``sequence`` wait until the limit is lifted."""
+
+    sequence: int = 14
+    reached: asyncio.Event = field(default_factory=asyncio.Event)
+    lifted: asyncio.Event = field(default_factory=asyncio.Event)
+
+
+async def rows_without_a_crash(pool: asyncpg.Pool, market: str) -> dict[str, list[str]]:
+    """Return the rows that the market's log gives if each event is written in turn."""
+    await restore(pool, f"{market}-sound", [event async for event in LogStore(pool, market).read()])
+    return await rows(pool, f"{market}-sound")
+
+
+async def test_commands_are_served_while_readers_wait_for_the_tables(pool, market, limit) -> None:
+    async with hosted(pool, market) as host:
+        reading = asyncio.create_task(host.served.current_tables())
+        await limit.reached.wait()
+        await place(host, "first")
+        placed = host.market.sequence
+        await place(host, "first")
+        assert host.market.sequence == host.measures.sequence == placed
+        assert not reading.done()
+        limit.lifted.set()
+        await reading
+        assert host.database.projections.sequence > len(DAY.log)
+    assert await rows(pool, market) == await rows_without_a_crash(pool, market)
+
+
+@pytest.mark.parametrize("standby", [False, True], ids=["restart", "standby"])
+@pytest.mark.parametrize("snapshot", [False, True], ids=["no snapshot", "snapshot ahead of the tables"])
+async def test_a_crash_during_the_catch_up_loses_no_row(pool, market, limit, standby, snapshot) -> None:
+    first, second = market_host(pool, market), market_host(pool, market)
+    await first.start()
+    await limit.reached.wait()
+    await place(first, "between")
+    if snapshot:
+        await first.save_snapshot()
+    if standby:
+        await second.follow()
+    await first.abandon()
+    await second.start()
+    await place(second, "after")
+    assert second.database.projections.sequence == limit.sequence
+    limit.lifted.set()
+    await second.stop()
+    assert await rows(pool, market) == await rows_without_a_crash(pool, market)
+
+
+async def test_an_erasure_during_the_catch_up_leaves_the_name_in_no_row(pool, postgres, market, limit) -> None:
+    host = market_host(pool, market)
+    await host.start()
+    await host.served.submit(commands.PlaceJob(job_id="hers", client_id="erica", spec=spec()), Market.snapshot)
+    await host.served.submit(commands.CancelJob(job_id="hers", client_id="erica"), Market.snapshot)
+    await host.save_snapshot()
+    await host.abandon()
+    async with hosted(pool, market) as host:
+        erasures = Erasures(host.erasure_parts, postgres.dsn)
+        erasing = asyncio.create_task(erasures.erase(call_by("erica", "1"), "erica"))
+        await place(host, "meanwhile")
+        limit.lifted.set()
+        assert (await erasing).events
+    left = str(await rows(pool, market))
+    assert "hers" in left
+    assert not any(name in left for name in ("erica", b"erica".hex()))
+
+
+async def test_the_catch_up_goes_on_after_a_lost_connection(pool, market, limit, monkeypatch) -> None:
+    replay, errors = Loader._replay, [ConnectionResetError()]
+
+    async def interrupted(loader: Loader, after: int, last: int) -> AsyncIterator[AppliedEvent]:
+        async for change in replay(loader, after, last):
+            if change.event.sequence == 10 and errors:
+                raise errors.pop()
+            yield change
+
+    monkeypatch.setattr(Loader, "_replay", interrupted)
+    monkeypatch.setattr(projector, "RETRY_S", 0)
+    limit.lifted.set()
+    await served(pool, market)
+    assert not errors
+    assert await rows(pool, market) == await rows_without_a_crash(pool, market)
