@@ -9,6 +9,8 @@ from google.protobuf.message import Message
 
 from dispatcher.core import commands
 from dispatcher.market import queries
+from dispatcher.market.engine.apply import apply
+from dispatcher.market.engine.state import MarketState
 from dispatcher.measures import Measures
 from gig.v1 import rating_service_pb2 as rating_pb
 from tests.support.kit import Bench, call_by, spec
@@ -44,15 +46,16 @@ def sizes(part: object, path: str) -> dict[str, int]:
 
 
 def test_no_part_of_the_state_the_snapshot_or_the_measures_grows_with_the_days() -> None:
-    bench, measures, days = Bench(), Measures(), []
+    bench, state, measures, days = Bench(), MarketState(), Measures(), []
     for day in range(10):
         bench.online("bo")
         work_a_day(bench, day)
         bench.do(commands.GoOffline(courier_id="bo", reason="home"))
         for event in bench.log[measures.sequence :]:
+            apply(state, event)
             measures.apply(event)
-        bench.market.next_due()
-        parts = {"state": bench.market.state, "snapshot": bench.market.snapshot(), **measures._parts}
+        state.next_due()
+        parts = {"state": state, "snapshot": bench.market.snapshot(), **measures._parts}
         days.append({path: size for name, part in parts.items() for path, size in sizes(part, name).items()})
         bench.wait(86_400)
     assert days[-1]["state.jobs"] == 2
