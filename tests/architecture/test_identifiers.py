@@ -48,6 +48,7 @@ ALLOWED = {
         "', '.join((f\"{row['courier_id']} {row['difference_minor'] / unit:+.2f}\" for row in rows))",
     ): "part of a sentence",
     ("services/feed/messages.py", "f'{market_id}:{sequence}'"): "a market's id holds no colon",
+    ("services/feed/messages.py", "f'{market_id}:{branch}:{sequence}'"): "a market's id holds no colon",
     ("services/feed/webhooks/undelivered.py", "f'{subject}:{event.event_id}:{event.number}'"): "nobody takes it apart",
     (
         "services/feed/webhooks/undelivered.py",
