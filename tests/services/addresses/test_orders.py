@@ -15,7 +15,7 @@ from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1.types_pb2 import Place
 from services.addresses.geocoders import Geocoder
 from services.calls.bus import MarketEntry
-from services.calls.caller import CLIENT, Caller
+from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.calls.methods import METHOD_TABLE
 from services.client import AsyncRiderClient, InvalidRequest, Recurrence, Unavailable, WrongState, ride
 from services.edge.admit import NO_ORIGIN, AdmissionControl, read_binary
@@ -93,11 +93,12 @@ async def test_a_market_without_addresses_says_what_to_do(pool, postgres, tmp_pa
             await rider.place(ride(ALDOSA, HOSPITAL))
 
 
+ANN = Caller(CLIENT, "ann", markets=frozenset({ALL_MARKETS}))
+
+
 def admitted(admission: AdmissionControl, method: str, request: object) -> object:
     data = request.SerializeToString()
-    return admission.admit(
-        METHOD_TABLE[f"JobService/{method}"], Caller(CLIENT, "ann"), NO_ORIGIN, data, None, read_binary
-    )
+    return admission.admit(METHOD_TABLE[f"JobService/{method}"], ANN, NO_ORIGIN, data, None, read_binary)
 
 
 def test_each_address_in_an_order_counts_towards_the_limit_of_its_caller() -> None:
