@@ -40,6 +40,7 @@ from services.local.postgres import EmbeddedPostgres
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
 from services.runtime.progress import progress_bar
+from services.runtime.settings import SNAPSHOT_EVERY
 from services.worker.market_host import MarketConfig, MarketHost
 from services.worker.recovery.restoring import restore
 from services.worker.recovery.snapshots import Snapshots
@@ -47,8 +48,8 @@ from services.worker.recovery.snapshots import Snapshots
 MARKET = "restart"
 # The couriers and demand of the market whose log is restored, and about how many events it writes in an hour.
 COURIERS, JOBS_AN_HOUR, EVENTS_AN_HOUR = 400, 3_000.0, 9_400.0
-# The longest tail of events after the last snapshot at a crash. These events arrive while the next snapshot is taken.
-TAIL = 60_000
+# The longest tail of events after the last snapshot at a crash. More events arrive while the next snapshot is taken.
+TAIL = round(2.4 * SNAPSHOT_EVERY)
 TICK_S = 0.001
 
 

@@ -87,6 +87,8 @@ PATTERNS = {
     GEOCODER: "must be a URL after photon+, nominatim+ or pelias+, for example photon+http://localhost:2322",
 }
 MAX_PORT = 65_535
+# Replaying this many events takes about as long as saving a snapshot: a second.
+SNAPSHOT_EVERY = 5_000
 METRICS_ADDRESS = "127.0.0.1:9465"
 
 
@@ -441,7 +443,9 @@ class Settings(BaseSettings):
         300, ge=1, description="Live feeds that clients and couriers may have open. Staff have 100 more."
     )
     snapshot_every: Annotated[int, Unit("events")] = Field(
-        25_000, ge=100, description="Events between two snapshots. A restart replays at most about twice as many."
+        SNAPSHOT_EVERY,
+        ge=100,
+        description="Events between two snapshots. A restart replays at most about twice as many.",
     )
     long_wait_seconds: Seconds = Field(
         300, description="Jobs that wait longer for a courier are in the list of what needs attention."

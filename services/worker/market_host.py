@@ -30,6 +30,7 @@ from services.routing.router import Router, RouterConfig
 from services.runtime.clock import MarketClock
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.metrics import ServiceMetrics
+from services.runtime.settings import SNAPSHOT_EVERY
 from services.runtime.tasks import end_tasks
 from services.worker.dispatch.parts import DispatchParts, LastRound
 from services.worker.dispatch.set_aside import Quarantine
@@ -50,7 +51,7 @@ from services.worker.recovery.following import Following, Standby
 from services.worker.recovery.loading import Loaded, Loader
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.reloading import Recovery
-from services.worker.recovery.snapshots import SNAPSHOT_EVERY, SnapshotSchedule, save_snapshot
+from services.worker.recovery.snapshots import SnapshotSchedule, save_snapshot
 from services.worker.streams.messages import RecentMessages
 from services.worker.streams.publication import Publication
 from services.worker.streams.sessions import Sessions

@@ -22,8 +22,8 @@ from services.local.postgres import EmbeddedPostgres
 from services.routing.router import Router
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
+from services.runtime.settings import SNAPSHOT_EVERY
 from services.worker.market_host import MarketConfig, MarketHost
-from services.worker.recovery.snapshots import SNAPSHOT_EVERY
 from tests.support.kit import spec
 
 _numbers = itertools.count()

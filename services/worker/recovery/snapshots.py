@@ -15,6 +15,7 @@ from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.runtime.logs import redact_error, redacted_traceback
+from services.runtime.settings import SNAPSHOT_EVERY
 from services.runtime.tasks import PeriodicTask
 from services.runtime.warm_process import in_child
 from services.worker.host.served_market import ServedMarket
@@ -24,10 +25,8 @@ log = logging.getLogger(__name__)
 # --- Save and restore
 
 
-# The default number of events between two snapshots.
-SNAPSHOT_EVERY = 25_000
 # After this many intervals, a snapshot is overdue. One that is only due can wait until the market is served.
-OVERDUE = 2
+OVERDUE = 10
 # Saved instead of measures that lack an event. The next start computes the measures from the log.
 INCOMPLETE = ""
 

@@ -15,12 +15,12 @@ from dispatcher.measures import Measures
 from dispatcher.measures.recording.handlers import RECORDING
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
-from services.worker.recovery.snapshots import restore_latest
+from services.worker.recovery.snapshots import OVERDUE, restore_latest
 from tests.support.broken import breaking
 from tests.support.hosting import hosted, market_host
 from tests.support.kit import call_by, spec
 
-EVERY = 60
+EVERY = 12
 
 
 async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
@@ -144,7 +144,7 @@ async def test_a_start_applies_only_the_events_since_the_last_snapshot(pool: asy
         host = await life(pool, 40)
         saved = await host.database.store.latest_snapshot()
         folded_next_time = host.market.sequence - (saved[0].sequence if saved else 0)
-        assert folded_next_time < EVERY + 2 * 50, f"life {number}"
+        assert folded_next_time < OVERDUE * EVERY + 40, f"life {number}"
     proof = await verify_log(host.database.store.read())
     assert (proof.first_violations, proof.events) == ([], host.market.sequence)
     again = await life(pool, 0)
