@@ -386,6 +386,49 @@ class RecordAccess(Command):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class InvitePerson(Command):
+    """Invite a person. ``token_hash``: of the code. ``wall_us``, ``expire_us``: wall-clock times in microseconds.
+
+    ``replaces_code``: the invitation exists, and must still be open.
+    """
+
+    operator_id: str
+    person_id: str
+    device_id: str
+    roles: tuple[str, ...]
+    token_hash: bytes
+    wall_us: int
+    expire_us: int
+    replaces_code: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RenewToken(Command):
+    """Replace a device's token by the one with ``next_hash``. ``is_code``: the token is the code of an invitation."""
+
+    device_id: str
+    token_hash: bytes
+    next_hash: bytes
+    wall_us: int
+    is_code: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SignOut(Command):
+    """Sign out a device, or without ``device_id`` a person. ``operator_id``: empty if the person signs out.
+
+    ``ahead_ids``: the person's devices whose JWTs state a sign-in after ``wall_us``, because their issuer's clock is
+    ahead.
+    """
+
+    operator_id: str = ""
+    person_id: str
+    wall_us: int
+    device_id: str = ""
+    ahead_ids: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SetZones(Command):
     """Replace all zones. ``based_on``: the version that must be in force, or 0 for any."""
 
@@ -689,7 +732,7 @@ COMMANDS = tuple(one for one in subclasses_in(vars(), Command) if one is not Int
 # Fields that name the author of a command. The first one that a command has counts.
 _ACTORS = ("operator_id", "reviewer_id", "reader_id", "reporter_id", "client_id", "courier_id", "person_id")
 # Commands without an author, because the market itself issues them.
-BY_THE_MARKET = frozenset({CheckDue, ObserveQueues, CompleteErasure})
+BY_THE_MARKET = frozenset({CheckDue, ObserveQueues, CompleteErasure, RenewToken})
 
 
 def _author_field(command: type[Command]) -> str | None:

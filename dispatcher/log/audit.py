@@ -101,6 +101,18 @@ def _operator_acted(_event: events_pb.Event, body: events_pb.OperatorActed) -> I
     yield Act(body.operator_id, OPERATOR, f"{did}: {about.reason}", ", ".join((*about.job_ids, *people)), people)
 
 
+def _person_invited(_event: events_pb.Event, body: events_pb.PersonInvited) -> Iterator[Act]:
+    invitation = body.invitation
+    did = f"invited as {', '.join(invitation.roles)}: {invitation.device_id}"
+    yield Act(body.operator_id, OPERATOR, did, invitation.person_id)
+
+
+def _signed_out(_event: events_pb.Event, body: events_pb.SignedOut) -> Iterator[Act]:
+    if body.operator_id:
+        did = "signed out everywhere" if body.everywhere else f"signed out a device {body.device_id}".strip()
+        yield Act(body.operator_id, OPERATOR, did, body.person_id)
+
+
 _ACTS: dict[str, Callable[[events_pb.Event, Any], Iterator[Act]]] = complete(
     {
         "data_accessed": _data_accessed,
@@ -114,6 +126,8 @@ _ACTS: dict[str, Callable[[events_pb.Event, Any], Iterator[Act]]] = complete(
         "review_opinion_given": _review_opinion_given,
         "standing_changed": _standing_changed,
         "operator_acted": _operator_acted,
+        "person_invited": _person_invited,
+        "signed_out": _signed_out,
     },
     bodies_for(Use.AUDIT),
     "actions of operators and reviewers by the event that records them",

@@ -218,6 +218,8 @@ def bind(
             caller = receiver
     names |= dict.fromkeys(("courier_id", "person_id", "worker_id", "subject_id"), courier.courier_id)
     names |= {"client_id": people[CLIENT], f"{role}_id": caller, "request_id": f"r{rng.getrandbits(60)}"}
+    if draft.method.containing_service.name == "AccessService":  # a sign-out would end the token of a courier
+        names["person_id"] = person(rng, "guest")
     for message in nested(request):
         for field, _ in message.ListFields():
             if names.get(field.name):

@@ -251,7 +251,8 @@ class _Run:
     async def _call_once(self, method: MethodDescriptor, data: bytes, role: str, caller: str) -> tuple[str, str, Any]:
         name = f"/{method.containing_service.full_name}/{method.name}"
         parse = GetMessageClass(method.output_type).FromString
-        options: dict[str, Any] = {"timeout": LIMIT_S, "metadata": self._server.wallet.of(role, caller)}
+        sign = self._server.wallet.fresh if method.name == "EraseMyData" else self._server.wallet.of
+        options: dict[str, Any] = {"timeout": LIMIT_S, "metadata": sign(role, caller)}
         channel: Any = self._channel  # Its type stubs need a serialiser, but the requests are bytes already.
         if not method.server_streaming:
             return "OK", "", await channel.unary_unary(name, None, parse)(data, **options)

@@ -108,5 +108,6 @@ PAGES: Mapping[str, Rule] = {
     "session/start": anybody("a redirect to the identity provider", *ROLES, about=About.NOBODY),
     "session/callback": anybody("the caller's own tokens", *ROLES, about=About.NOBODY),
     "session/renew": anybody("the caller's own tokens", *ROLES, about=About.NOBODY),
+    "session/token": anybody("a new token for an invited device", *ROLES, about=About.NOBODY),
     "session/codes": anybody("a code that signs in as the caller", *ROLES, about=About.NOBODY),
 }

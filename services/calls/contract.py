@@ -9,6 +9,7 @@ from google.protobuf.descriptor import MethodDescriptor, ServiceDescriptor
 
 from dispatcher.core.validation.structure import rules_of
 from gig.v1 import (
+    access_service_pb2,
     courier_service_pb2,
     job_service_pb2,
     operations_service_pb2,
@@ -28,6 +29,7 @@ SERVICES: Mapping[str, ServiceDescriptor] = {
         transparency_service_pb2,
         oversight_service_pb2,
         operations_service_pb2,
+        access_service_pb2,
     )
     for name, service in module.DESCRIPTOR.services_by_name.items()
 }

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 from google.rpc import status_pb2
 
 from dispatcher.core.errors import DispatchError
+from gig.v1 import bus_pb2 as bus_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.call import Call
 from services.calls.caller import Caller
@@ -113,3 +114,6 @@ class LiveMarket(Protocol):
 
     async def record_access(self, page: str, caller: Caller) -> None:
         """Record on the log that a privileged caller opens a page with personal data. Return once it is durable."""
+
+    async def session(self, request: bus_pb.SessionRequest, caller: Caller) -> bus_pb.SessionResponse:
+        """Respond to a question about a token. Raises NoCaller for a token or caller that the market refuses."""

@@ -161,6 +161,9 @@ COMMANDS = {
     "attention": ("services.cli.operate.attention:attention", "List what needs an operator's attention."),
     "forecast": ("services.cli.operate.forecast:forecast", "Forecast a week's jobs, and the couriers they need."),
     "limits": ("services.cli.operate.limits:limits_app", "Show, raise or reset the limits of a client."),
+    "invite": ("services.cli.operate.access:invite", "Print a link and a QR code that sign one device in."),
+    "devices": ("services.cli.operate.access:devices", "List a person's devices and open invitations."),
+    "sign-out": ("services.cli.operate.access:sign_out", "Sign out a person or one of their devices."),
     "address": ("services.cli.operate.addresses:address_app", "Search addresses, and name positions."),
     "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
     "travel": ("services.cli.data.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
@@ -172,7 +175,7 @@ PANELS = {
     "Run a server": ("serve", "config", "keys", "backup", "restore", "log", "observe", "postgres"),
     "Run a cluster": ("edge", "worker", "cluster", "nats"),
     "Operate a market": (
-        *("attention", "job", "courier", "account", "limits", "review"),
+        *("attention", "job", "courier", "account", "limits", "review", "invite", "devices", "sign-out"),
         *("forecast", "policy", "zones", "address", "travel", "ledger"),
     ),
     "Build apps": ("token", "contract", "webhooks", "feed"),

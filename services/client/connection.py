@@ -10,6 +10,7 @@ from typing import Any, Protocol, TypeVar
 import grpc
 from google.protobuf.message import Message
 
+from gig.v1 import access_service_pb2_grpc as access_rpc
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
@@ -99,6 +100,10 @@ class Connection:
     @cached_property
     def oversight(self) -> oversight_rpc.OversightServiceAsyncStub:
         return oversight_rpc.OversightServiceStub(self._channel)
+
+    @cached_property
+    def access(self) -> access_rpc.AccessServiceAsyncStub:
+        return access_rpc.AccessServiceStub(self._channel)
 
     async def call(
         self,

@@ -6,6 +6,7 @@ from collections.abc import AsyncGenerator, Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
+from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
@@ -270,6 +271,34 @@ class AsyncOperatorClient(AsyncClient):
         """End a pause of intake early."""
         request = operations_pb.ResumeIntakeRequest(**self._act(reason, request_id), zone=zone)
         await self._connection.call(self._connection.operations.ResumeIntake, request)
+
+    async def invite(
+        self, person_id: str, roles: Sequence[str], lifetime: timedelta | None = None, *, request_id: str = ""
+    ) -> access_pb.InvitePersonResponse:
+        """Return a link that signs one device in, once. ``lifetime``: how long it works; by default 3 days."""
+        request = access_pb.InvitePersonRequest(
+            request_id=request_id or new_request_id(),
+            operator_id=self._person_id,
+            person_id=person_id,
+            roles=[roles] if isinstance(roles, str) else roles,
+            lifetime=lifetime,
+        )
+        return await self._connection.call(self._connection.access.InvitePerson, request)
+
+    async def devices(self, person_id: str) -> list[access_pb.Device]:
+        """Return a person's devices and open invitations."""
+        request = access_pb.ListDevicesRequest(person_id=person_id)
+        return list((await self._connection.call(self._connection.access.ListDevices, request)).devices)
+
+    async def sign_out(self, person_id: str, device_id: str = "", *, request_id: str = "") -> list[access_pb.Device]:
+        """Sign out a person everywhere in the market, or on one device. Return the known devices that have ended."""
+        request = access_pb.SignOutRequest(
+            request_id=request_id or new_request_id(),
+            operator_id=self._person_id,
+            person_id=person_id,
+            device_id=device_id,
+        )
+        return list((await self._connection.call(self._connection.access.SignOut, request)).devices)
 
     async def client_limits(self, client_id: str) -> operations_pb.ClientLimitStatus:
         """Return the limits of a client, and how many open jobs they have."""

@@ -24,8 +24,10 @@ from services.calls import errors
 from services.calls.call import Call
 from services.calls.caller import AUTHORIZATION, MARKET, ME, PERSON_ID, ROLE, ROLES, Caller
 from services.calls.contract import MAX_BATCH
+from services.calls.device_tokens import PREFIXES
 from services.calls.methods import SEARCH_COST, Method
 from services.edge.auth.claims import id_of_subject
+from services.edge.auth.devices import Devices
 from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
@@ -77,8 +79,8 @@ NO_ORIGIN = Origin()
 class AdmissionControl:
     """Decides which calls reach a worker."""
 
-    def __init__(self, tokens: Tokens, limits: Limits) -> None:
-        self.tokens, self.limits = tokens, limits
+    def __init__(self, tokens: Tokens, limits: Limits, devices: Devices | None = None) -> None:
+        self.tokens, self.limits, self.devices = tokens, limits, devices
 
     async def authenticate(self, metadata: Iterable[tuple[str, Any]] | None) -> Caller:
         """Return the caller of a call with this metadata. Raises NoCaller."""
@@ -91,6 +93,8 @@ class AdmissionControl:
 
     async def caller(self, token: str) -> Caller:
         """Return the caller whom a token proves. Raises NoCaller."""
+        if self.devices is not None and token.startswith(PREFIXES):
+            return await self.devices.caller(token)
         return await self.tokens.caller(token)
 
     def overloaded(self, method: Method, caller: Caller) -> bool:

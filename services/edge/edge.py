@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
@@ -15,6 +16,7 @@ from services.calls.bus import Bus
 from services.calls.tracing import traced
 from services.edge.admit import AdmissionControl
 from services.edge.auth.claims import ROLE_CLAIM
+from services.edge.auth.devices import Devices
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile, KeysError
 from services.edge.auth.provider import Provider
@@ -140,7 +142,9 @@ class Edge:
 
     def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, registry: CollectorRegistry) -> None:
         self._settings, self._certificates = settings, config.certificates
-        admission = AdmissionControl(config.tokens, Limits(config.quotas, registry))
+        router, limits = Router(bus), Limits(config.quotas, registry)
+        self._devices = Devices(router.ask_about_session, limits.charge_request, lambda: bus.directory.markets)
+        admission = AdmissionControl(config.tokens, limits, self._devices)
         credentials = config.certificates.grpc_credentials() if config.certificates is not None else None
         options = RpcOptions(
             address=settings.grpc_address,
@@ -149,7 +153,6 @@ class Edge:
             credentials=credentials,
             token_required=config.token_required,
         )
-        router = Router(bus)
         registry.register(router.metrics)
         call_metrics = CallMetrics(registry)
         self._rpc = RpcServer(traced(router, "edge"), admission, call_metrics, options)
@@ -172,6 +175,9 @@ class Edge:
     async def start(self) -> None:
         tls = self._certificates.http_context() if self._certificates is not None else None
         await self._http.start(self._settings.http_address, tls)
+        host = self._settings.http_address.rpartition(":")[0]
+        host = socket.gethostname() if host in ("", "0.0.0.0", "[::]") else host
+        self._devices.url = self._settings.public_url or f"http{'s' if tls else ''}://{host}:{self._http.port}"
         await self._rpc.start()
         if self._provider is not None:
             self._following = asyncio.create_task(self._provider.follow())

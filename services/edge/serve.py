@@ -42,7 +42,9 @@ class ContractMethod:
         bulkhead = method.bulkhead or (SEARCHES if call.has_addresses else None)
         if bulkhead is None:
             with self._limits.in_flight(method) as call.slot:
-                return await self._worker.respond(call)
+                response = await self._worker.respond(call)
+            devices = self._admission.devices
+            return devices.with_link(response) if devices and method.path == "AccessService/InvitePerson" else response
         async with (
             respond_before_deadline(seconds_left),
             self._limits.bulkhead_slot(bulkhead, caller) as call.slot,

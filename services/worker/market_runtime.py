@@ -30,6 +30,7 @@ from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.host.responses import Recipient, finish, record_accesses
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
+from services.worker.methods.access_service import AccessService
 from services.worker.methods.addresses import Addresses
 from services.worker.methods.courier_service import CourierService
 from services.worker.methods.job_service import JobService
@@ -62,6 +63,7 @@ _FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
             TransparencyService,
             OversightService,
             OperationsService,
+            AccessService,
         )
         for method in SERVICES[service.__name__].methods
         if hasattr(service, python_name(method))
@@ -90,6 +92,7 @@ class MarketWorker:
             JobService(served, host.watches, host.courier_views, self._addresses),
             CourierService(served, self.connect),
             RatingService(served),
+            AccessService(served),
             PayService(served),
             TransparencyService(served, host.readings, no_offers, erasures),
             OversightService(host.overview, zone_reader),
@@ -102,13 +105,18 @@ class MarketWorker:
 
     async def respond(self, call: Call[Any]) -> bytes:
         """Carry out a call with one response."""
+        self._served.sign_outs.check(call.caller)
         await self._addresses.locate(call)
         return await self._finished(call, await self._methods[call.method](call))
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Carry out a call with a stream of responses."""
         async with aclosing(self._methods[call.method](call)) as responses:
-            async for response in responses:
+            while True:
+                async with self._served.sign_outs.interrupting(call.caller):
+                    response = await anext(responses, None)
+                if response is None:
+                    return
                 yield await self._finished(call, response)
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:

@@ -21,6 +21,10 @@ ALLOWED = {
     ): "HTTP Basic authentication, with both parts escaped",
     ("dispatcher/core/ids.py", "f'{market_id}-{characters}'"): "a token holds no hyphen",
     ("dispatcher/core/ids.py", "record_id.rpartition('-')"): "a token holds no hyphen",
+    (
+        "services/calls/device_tokens.py",
+        "f'{prefix}{device_id}_{secret[:SECRET_BYTES].hex()}'",
+    ): "a token whose ends have fixed widths",
     ("dispatcher/explain/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
     ("dispatcher/explain/effects.py", "', '.join(body.job_ids)"): "part of a sentence",
     ("dispatcher/explain/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -23,8 +25,13 @@ def plant(folder: Path) -> None:
 
 
 def caller(role: str, person_id: str) -> Metadata:
-    """Return the metadata with the caller's token."""
-    return WALLET.of(role, person_id)
+    """Return the metadata with the caller's token. It is at most two minutes old: erasure needs a recent one."""
+    return _kept(role, person_id, time.monotonic() // 120)
+
+
+@cache
+def _kept(role: str, person_id: str, _period: float) -> Metadata:
+    return WALLET.fresh(role, person_id)
 
 
 def signature(wallet: Wallet, method: str, request: Any) -> Metadata:
@@ -36,7 +43,10 @@ def signature(wallet: Wallet, method: str, request: Any) -> Metadata:
     if getattr(request, "rater", None) == job_pb2.ACTOR_COURIER:
         role = "courier"
     person_id = getattr(request, rule.own[role])
-    return wallet.of(role, person_id if PERSON_ID.fullmatch(person_id) else "nobody")
+    person_id = person_id if PERSON_ID.fullmatch(person_id) else "nobody"
+    if method.endswith("/EraseMyData"):  # it needs a recent sign-in
+        return wallet.fresh(role, person_id)
+    return wallet.of(role, person_id)
 
 
 class _Signing:

@@ -59,6 +59,7 @@ NAMES_NO_ONE = complete(
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
             *("name", "description", "parameter", "source", "tag", "skills", "network", "currency_code"),
             *("documents", "obstacles"),
+            *("device_id", "roles"),
             *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.
             *("pickup_code", "dropoff_code", "code"),

@@ -74,6 +74,18 @@ def pair_blocked(body: pb.PairBlocked, people: NamedPeople) -> str:
     )
 
 
+def invited(body: pb.PersonInvited, people: NamedPeople) -> str:
+    roles = ", ".join(body.invitation.roles)
+    return f"{people.operator(body.operator_id)} invited {people.person(body.invitation.person_id)} as {roles}."
+
+
+def signed_out(body: pb.SignedOut, people: NamedPeople) -> str:
+    where = "everywhere" if body.everywhere else "on one device"
+    if not body.operator_id:
+        return f"{people.person(body.person_id)} signed out {where}."
+    return f"{people.operator(body.operator_id)} signed out {people.person(body.person_id)} {where}."
+
+
 def quarantined(body: pb.SubjectQuarantined, people: NamedPeople) -> str:
     kind = choice_text(types_pb.SubjectKind, body.kind)
     return f"{people.operator(body.operator_id)} repaired the log, which left out a {kind}.{because(body.reason)}"

@@ -84,6 +84,8 @@ _OTHERS: dict[str, _Ids] = known(
         "review_decided": lambda body: (body.review.subject_id,),
         "courier_admitted": lambda body: (body.admission.courier_id,),
         "operator_acted": lambda body: (body.intervention.courier_id,),
+        "person_invited": lambda body: (body.invitation.person_id,),
+        "signed_out": lambda body: (body.person_id,),
         "subject_quarantined": _people_of_quarantine,
     },
     BODIES,

@@ -22,8 +22,8 @@ Record = TypeVar("Record", bound=Message)
 TEXT_FIELDS = HOLDS_WORDS | {"excluded_because"}
 REMOVED = "(removed)"
 # Fields that never leave the log. The market's secret would allow testing ids against its hashes, and the key of an
-# erased person would connect their pseudonyms.
-SECRETS = frozenset({"secret", "person_key"})
+# erased person would connect their pseudonyms. Only the market needs the hashes of tokens and devices.
+SECRETS = frozenset({"secret", "person_key", "token_hash", "device_keys"})
 # BLAKE2b takes keys of up to 64 bytes. Keys of fewer than 16 bytes could be guessed.
 SHORTEST_KEY, LONGEST_KEY = 16, 64
 DIGEST_BYTES = 10

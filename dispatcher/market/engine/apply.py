@@ -9,6 +9,7 @@ from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, event_micros, micros, span
+from dispatcher.market.access import apply as access
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.engine import quarantine
@@ -156,6 +157,9 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "person_erased": operations.person_erased,
         "erasure_completed": operations.erasure_completed,
         "data_accessed": operations.data_accessed,
+        "person_invited": access.person_invited,
+        "token_renewed": access.token_renewed,
+        "signed_out": access.signed_out,
         "operator_acted": operations.operator_acted,
         "job_refunded": operations.ended_job_changed,
         "lost_job_completed": operations.ended_job_changed,

@@ -8,11 +8,12 @@ from typing import Any
 from dispatcher.core import commands
 from dispatcher.core.complete import complete
 from dispatcher.core.errors import NotFound
-from dispatcher.core.ids import derived_id
+from dispatcher.core.ids import SECRET_BYTES, derived_id, keyed_hash, pack
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased
 from dispatcher.core.time_zones import rules_of
 from dispatcher.core.times import duration
+from dispatcher.market.access import decide as access
 from dispatcher.market.changes import corrections
 from dispatcher.market.changes import decide as changes
 from dispatcher.market.couriers import decide as couriers
@@ -77,6 +78,9 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.ErasePerson: personal_data.erase,
         commands.CompleteErasure: personal_data.complete_erasure,
         commands.RecordAccess: personal_data.record_access,
+        commands.InvitePerson: access.invite,
+        commands.RenewToken: access.renew,
+        commands.SignOut: access.sign_out,
         commands.GoOnline: couriers.go_online,
         commands.GoOffline: couriers.go_offline,
         commands.AnswerOffer: couriers.answer_offer,
@@ -207,6 +211,10 @@ class Market:
     def derived_id(self, *parts: str) -> str:
         """Return an identifier that depends on the market and these strings alone, and does not reveal them."""
         return derived_id(self.state.market_id, self.state.secret, *parts)
+
+    def derived_key(self, *parts: str) -> bytes:
+        """Return a key that depends on the market's secret and these strings alone, and reveals neither."""
+        return keyed_hash(self.state.secret, pack(parts), SECRET_BYTES)
 
     def subject(self, request: commands.Request | None) -> str | None:
         """Return the subject of an earlier call with this request, or None. Raise RequestReused for new content."""

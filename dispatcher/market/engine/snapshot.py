@@ -6,6 +6,7 @@ from collections import OrderedDict
 
 from dispatcher.core.medians import Observation, Recent
 from dispatcher.core.times import micros, timestamp
+from dispatcher.market.access.state import Access
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.couriers import plans
 from dispatcher.market.couriers import snapshot as couriers
@@ -49,6 +50,7 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         pauses=state.pauses.values(),
         demand=state.demand.save(),
         arrivals=state.arrivals.save(),
+        access=state.access.save(),
         series=state.series.by_id.values(),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
@@ -208,6 +210,7 @@ def restore(saved: pb.MarketSnapshot) -> MarketState:
         pauses={pause.zone: pause for pause in saved.pauses},
         demand=DemandHistory.restore(saved.demand),
         arrivals=Arrivals.restore(saved.arrivals),
+        access=Access.restore(saved.access),
         series=SeriesBook.of_records(saved.series),
         quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
         departed={row.courier_number: row.cell for row in saved.departed},

@@ -14,6 +14,7 @@ from dispatcher.core.errors import NotFound, RequestReused, WrongState
 from dispatcher.core.ids import erased_call_key
 from dispatcher.core.medians import NestedMedians
 from dispatcher.core.times import micros, span
+from dispatcher.market.access.state import Access
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.clients.state import ClientJobs
 from dispatcher.market.couriers.positions import Phones, PositionDelta
@@ -185,6 +186,7 @@ class MarketState:
     postponed_erasures: dict[str, events_pb.ErasurePostponed] = field(default_factory=dict)
     # zone name -> intake pause, which may have expired
     pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
+    access: Access = field(default_factory=Access)
     due: DueEntries = field(default_factory=DueEntries)
     # Parts of the policy in the form that events need
     time_zone: ZoneInfo = field(init=False)

@@ -226,8 +226,10 @@ def person_erased(state: MarketState, event: Event) -> None:
 
 
 def erasure_completed(state: MarketState, event: Event) -> None:
-    """Keep the result, in case the request is repeated."""
+    """End the person's sessions. Keep the result, in case the request is repeated."""
     body = event.erasure_completed
     state.former.add(body.person_key, body.pseudonym)
     state.postponed_erasures.pop(body.pseudonym, None)
+    for device_id in state.access.ids_of(body.pseudonym):
+        state.access.remove(device_id)
     state.erasures[body.pseudonym] = (body.events, state.time_us)

@@ -64,14 +64,15 @@ def complete_erasure(state: MarketState, command: commands.CompleteErasure, now_
 
 
 def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
-    """Return the keyed hash of a person who has a sanction or a block, or whose hash is already kept; otherwise b"".
+    """Return the keyed hash of a person who has a sanction, a block or a sign-out, or whose hash is already kept.
 
-    ``name``: the id or pseudonym under which the state holds the person's records.
+    Otherwise return b"". ``name``: the id or pseudonym under which the state holds the person's records.
     """
     account = state.accounts.get(name, GOOD_ACCOUNT)
     is_sanctioned = (account.is_set_by_human and account.level > Level.GOOD) or has_lowered_limit(state, name)
     is_blocked = name in state.blocked or any(name in couriers for couriers in state.blocked.values())
-    is_kept = is_sanctioned or is_blocked or state.former.of(state.secret, person_id)
+    is_signed_out = name in state.access.sign_outs and state.access.sign_outs[name].HasField("until_time")
+    is_kept = is_sanctioned or is_blocked or is_signed_out or state.former.of(state.secret, person_id)
     return person_key(state.secret, person_id) if is_kept else b""
 
 

@@ -12,6 +12,7 @@ import numpy as np
 from dispatcher.core import money
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import micros
+from dispatcher.market.access import decide as access
 from dispatcher.market.clients.limits import limits_holder, limits_of, open_job_count
 from dispatcher.market.couriers import state as courier_state
 from dispatcher.market.couriers.positions import PositionDelta
@@ -20,9 +21,11 @@ from dispatcher.market.operations import personal_data
 from dispatcher.market.reviews.state import Account
 from dispatcher.policy.defaults import late_report_rule
 from geo.units import Ints
+from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from ratings.book import RatingBook, ScoreRules
@@ -275,3 +278,21 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
     # A courier who has been online since then has chosen to go offline.
     since_us = max(micros(found.online_time), state.time_us - late_report_rule(state.policy).within_us)
     return any(row.courier_id == courier_id and micros(row.time) > since_us for row in state.interrupted.values())
+
+
+# --- Devices. Their times are wall-clock times in microseconds.
+
+
+def find_device(market: Market, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
+    """Return an open invitation or invited device with the hashes of its tokens, or None."""
+    return access.find_device(market.state, device_id, wall_us)
+
+
+def devices(market: Market, person_id: str, wall_us: int) -> list[access_pb.Device]:
+    """Return a person's open invitations and invited devices, the oldest first."""
+    return access.devices_of(market.state, person_id, wall_us)
+
+
+def is_signed_out(market: Market, person_id: str, device_id: str, signed_in_us: int) -> bool:
+    """Return whether the market refuses the tokens of a device, on which the person signed in at that time."""
+    return access.is_signed_out(market.state, person_id, device_id, signed_in_us)

@@ -22,11 +22,15 @@ class Wallet:
         """Return a new token, which is valid in all markets."""
         return self.issuer.token(role, person_id, LIFETIME_S, [ALL_MARKETS])
 
+    def fresh(self, role: str, person_id: str) -> Metadata:
+        """Return metadata with a new token. Erasure needs a recent sign-in, and a sign-out ends older tokens."""
+        return bearer(self.token(role, person_id), self.market)
+
     def of(self, role: str, person_id: str) -> Metadata:
         """Return the metadata for a person's calls."""
         known = self._known.get((role, person_id))
         if known is None:
-            known = self._known[role, person_id] = bearer(self.token(role, person_id), self.market)
+            known = self._known[role, person_id] = self.fresh(role, person_id)
         return known
 
     def client(self, client_id: str) -> Metadata:

@@ -1,4 +1,4 @@
-"""Read a market's state for the pages over the bus. Each method of LiveMarket is a call with one string argument."""
+"""Read a market's state for the pages over the bus. Each method of LiveMarket is a call with one argument."""
 
 from __future__ import annotations
 
@@ -15,13 +15,14 @@ from services.calls.call import Call
 from services.calls.caller import OPERATOR, Caller
 from services.calls.worker import LiveMarket, Picture, Record
 
-PICTURE, PAST, ACTIVITY, ZONES, OFFER, ACCESS = METHODS = (
+PICTURE, PAST, ACTIVITY, ZONES, OFFER, ACCESS, SESSION = METHODS = (
     "live/picture",
     "live/past",
     "live/activity",
     "live/zones",
     "live/offer",
     "live/access",
+    "live/session",
 )
 # The caller that the edge uses for its own requests, whose results all viewers share.
 EDGE = Caller(OPERATOR, "edge")
@@ -65,6 +66,9 @@ class RemoteLiveMarket:
     async def record_access(self, page: str, caller: Caller) -> None:
         await self._ask(ACCESS, page, caller)
 
+    async def session(self, request: pb.SessionRequest, caller: Caller) -> pb.SessionResponse:
+        return pb.SessionResponse.FromString(await self._bus.request(self._market_id, Call(SESSION, caller, request)))
+
     async def _ask(self, method: str, text: str = "", caller: Caller = EDGE) -> bytes:
         return await self._bus.request(self._market_id, Call(method, caller, StringValue(value=text)))
 
@@ -78,6 +82,8 @@ def caller_of(frame: pb.EdgeFrame) -> Caller:
 
 async def respond(market: LiveMarket, frame: pb.EdgeFrame) -> bytes:
     """Respond to a request of RemoteLiveMarket."""
+    if frame.method == SESSION:
+        return (await market.session(pb.SessionRequest.FromString(frame.body), caller_of(frame))).SerializeToString()
     text = StringValue.FromString(frame.body).value
     if frame.method == PICTURE:
         picture = await market.picture()

@@ -63,13 +63,13 @@ class _UnreadRefusals:
         self._overloaded = itertools.cycle([self._refusing(status) for status in OVERLOADED])
         self._unauthenticated: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
 
-    def unauthenticated(self, error: DispatchError) -> grpc.RpcMethodHandler[Any, Any]:
+    def unauthenticated(self, error: DispatchError | errors.FailedCall) -> grpc.RpcMethodHandler[Any, Any]:
         """Return the handler for a call without a valid token. Handlers are reused for equal messages."""
-        handler = self._unauthenticated.get(error.message)
+        handler = self._unauthenticated.get(str(error))
         if handler is None:
-            handler = self._refusing(errors.status_of(error), self._slow_refusals.pause)
+            handler = self._refusing(errors.status_of_failure("", error), self._slow_refusals.pause)
             if len(self._unauthenticated) < MAX_CACHED:
-                self._unauthenticated[error.message] = handler
+                self._unauthenticated[str(error)] = handler
         return handler
 
     def overloaded(self) -> grpc.RpcMethodHandler[Any, Any]:
@@ -119,7 +119,7 @@ class ServiceHandler(grpc.aio.ServerInterceptor):
         try:
             metadata = handler_call_details.invocation_metadata
             caller = await self._admission.authenticate(metadata)
-        except DispatchError as error:
+        except (DispatchError, errors.FailedCall) as error:
             return method.refusals.unauthenticated(error)
         if self._admission.overloaded(method.row, caller):
             return method.refusals.overloaded()

@@ -159,6 +159,7 @@ class HttpServer:
                 web.get("/session", sign_in.session),
                 web.post("/session", sign_in.sign_in),
                 web.delete("/session", sign_in.sign_out),
+                web.post("/session/token", sign_in.issue_token),
                 web.post("/session/codes", sign_in.issue_code),
                 *methods.routes(backend, certificate_required=options.certificate_required),
                 *assets.routes(),
@@ -169,8 +170,9 @@ class HttpServer:
             app.router.add_get(START, redirects.start)
             app.router.add_get(CALLBACK, redirects.callback)
             app.router.add_post("/session/renew", redirects.renew)
+        app.on_response_prepare.append(sign_in.store_renewed_token)
         _check_pages(app)
-        allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json"})
+        allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json", "session/token"})
         # With handler_cancellation, aiohttp cancels the handler of a request when the client disconnects.
         self._runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
         self._listener: asyncio.Server | None = None
@@ -210,13 +212,18 @@ class HttpServer:
             self._limits.charge_request(request.remote or "", METRICS_COST if path == "metrics" else 1)
         elif path in access.PAGES:
             self._limits.charge_calls(caller)
-        cookies.check_origin(request, for_apps=path in methods.CONTRACT_PATHS)
+        cookies.check_origin(request, for_apps=path in methods.CONTRACT_PATHS or path == "session/token")
+        if path in access.PAGES and request.method != "DELETE":
+            await sign_in.check_signed_in(request)
         rule = access.PAGES.get(path)
         name = OPEN_BY_SETTING.get(path.partition("/")[0])
         if rule is not None and name in self._token_required:
             sign_in.check_role(request, rule.all)
             if name == "metrics" and self._router.market_ids(caller) != self._router.market_ids():
                 raise NotAllowed("NOT_YOUR_MARKET", f"{request.path} covers all markets: use a token for all of them")
+        if path.endswith("/feed") and sign_in.viewer_of(request) is not None:
+            async with sign_in.until_signed_out(request):
+                return await handler(request)
         return await handler(request)
 
     async def _metrics_page(self, request: web.Request) -> web.Response:

@@ -126,6 +126,19 @@ class Router:
         is_final = isinstance(error, NotAllowed) and caller is not None and caller.markets <= directory.markets.keys()
         return error if is_final or directory.settled else NotServed(market_id)
 
+    async def ask_about_session(self, market_id: str, request: pb.SessionRequest, caller: Caller) -> pb.SessionResponse:
+        """Ask a market about a token, and wait for a worker if needed. Raises KeyError for an unknown market."""
+        until_s = monotonic() + LONGEST_WAIT_S
+        while True:
+            try:
+                if market_id not in self._bus.directory.markets:
+                    raise KeyError(market_id) if self._bus.directory.settled else NotServed(market_id)
+                return await self._bus.live_market(market_id).session(request, caller)
+            except NotServed:
+                if monotonic() >= until_s:
+                    raise
+            await self._bus.wait_for_worker(market_id, LONGEST_RETRY_S)
+
     def _market_of(self, call: Call[Any]) -> str:
         """Return the market of a call, and count the call.
 

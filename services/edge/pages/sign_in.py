@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import secrets
 import time
-from collections.abc import Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
 from aiohttp import web
 
 from dispatcher.core.errors import DispatchError, NoCaller, NotAllowed
+from dispatcher.core.times import SECOND
+from dispatcher.market.access.state import SESSION_US
 from services.calls.caller import AUTHORIZATION, Caller
+from services.calls.device_tokens import CODE, PREFIXES, TOKEN, TOKEN_LIFE_S
+from services.calls.errors import FailedCall
 from services.edge.admit import TOKEN_HINT, AdmissionControl
+from services.edge.auth.devices import Devices
 from services.edge.auth.tokens import LONGEST_TOKEN
-from services.edge.http.requests import body_of, own_origin
+from services.edge.http.connections import connection_of
+from services.edge.http.requests import body_of, market_named, own_origin
 from services.edge.pages import cookies
 from services.edge.pages.redirects import START, Redirects
 
@@ -84,7 +92,11 @@ LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
 # Only a server with an identity provider has it.
 REDIRECTS = web.AppKey("redirects", Redirects)
 # The key of a request under which it holds its caller, or why it has none.
-_CALLER = web.RequestKey[Caller | DispatchError]("caller")
+_CALLER = web.RequestKey[Caller | DispatchError | FailedCall]("caller")
+# The new token of an invited browser, which the response stores in the cookie.
+_RENEWED = web.RequestKey[str]("renewed")
+# Wall seconds between two checks whether the viewer of a live feed is signed out.
+CHECK_EVERY_S = 0.5
 
 
 async def identify(request: web.Request) -> None:
@@ -95,17 +107,71 @@ async def identify(request: web.Request) -> None:
             values = request.headers.getall(AUTHORIZATION)
             request[_CALLER] = await admission.authenticate([(AUTHORIZATION, value) for value in values])
         elif token := cookies.TOKEN.read(request):
-            request[_CALLER] = await admission.caller(token)
+            request[_CALLER] = await _holder_of_cookie(request, token)
         else:
             request[_CALLER] = NoCaller("NO_TOKEN", f"sign in with a token, or {TOKEN_HINT}")
-    except DispatchError as error:
+    except (DispatchError, FailedCall) as error:
         request[_CALLER] = error
+
+
+def _devices(request: web.Request) -> Devices:
+    devices = request.app[ADMISSION].devices
+    assert devices is not None, "an edge with pages has them"
+    return devices
+
+
+async def _holder_of_cookie(request: web.Request, token: str) -> Caller:
+    """Return the caller of a cookie's token. Renew an invited device's token in the second half of its life."""
+    if not token.startswith(TOKEN):
+        return await request.app[ADMISSION].caller(token)
+    with suppress(NoCaller):  # an expired token can be renewed
+        caller = await _devices(request).caller(token)
+        if caller.seconds_left() > TOKEN_LIFE_S / 2:
+            return caller
+    request[_RENEWED], caller = await _devices(request).renew(token)
+    return caller
+
+
+async def store_renewed_token(request: web.Request, response: web.StreamResponse) -> None:
+    """Add the cookie with a renewed token to a response that is about to be sent, which may be a live feed."""
+    if _RENEWED in request and cookies.TOKEN.name not in response.cookies:
+        carrier = web.Response()
+        cookies.TOKEN.write(request, carrier, request[_RENEWED], SESSION_US / SECOND)
+        response.headers.add("Set-Cookie", carrier.cookies[cookies.TOKEN.name].OutputString())
+        response.headers["Cache-Control"] = "no-store"
+
+
+async def check_signed_in(request: web.Request) -> None:
+    """Treat a viewer whom the page's market has signed out as anonymous."""
+    if (viewer := viewer_of(request)) is not None:
+        try:
+            await _devices(request).check(market_named(request), viewer)
+        except NoCaller as error:
+            request[_CALLER] = error
+
+
+@asynccontextmanager
+async def until_signed_out(request: web.Request) -> AsyncIterator[None]:
+    """Close the connection of a live feed when its viewer is signed out, or must renew an invited device's token."""
+
+    async def watch(viewer: Caller) -> None:
+        renews = cookies.TOKEN.read(request).startswith(TOKEN)
+        while viewer_of(request) is not None and not (renews and viewer.seconds_left() < TOKEN_LIFE_S / 4):
+            await asyncio.sleep(CHECK_EVERY_S)
+            await check_signed_in(request)
+        connection_of(request).abort()
+
+    watching = asyncio.create_task(watch(caller_of(request)))
+    try:
+        yield
+    finally:
+        watching.cancel()
 
 
 def caller_of(request: web.Request) -> Caller:
     """Return the caller. Raises NoCaller without a valid token."""
     found = request[_CALLER]
-    if isinstance(found, DispatchError):
+    if not isinstance(found, Caller):
         raise found
     return found
 
@@ -145,7 +211,7 @@ async def session(request: web.Request) -> web.Response:
 
 
 async def sign_in(request: web.Request) -> web.Response:
-    """Sign in with a token, or with a one-time code for a token, in the request's body.
+    """Sign in with a token, a one-time code for a token, or the code of an invitation, in the request's body.
 
     The browser stores the token in a cookie that scripts and other sites cannot use. Raises NoCaller.
     """
@@ -155,11 +221,27 @@ async def sign_in(request: web.Request) -> web.Response:
         if token_of_code is None:
             raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
         token = token_of_code
+    if token.startswith(CODE):
+        token, _ = await _devices(request).renew(token)
     viewer = await request.app[ADMISSION].caller(token)
+    await _devices(request).check(market_named(request), viewer)
     response = _session_response(request, viewer)
     cookies.clear(request, response)
-    cookies.TOKEN.write(request, response, token, viewer.seconds_left())
+    cookies.TOKEN.write(
+        request, response, token, SESSION_US / SECOND if token.startswith(TOKEN) else viewer.seconds_left()
+    )
     return response
+
+
+async def issue_token(request: web.Request) -> web.Response:
+    """Return a new token for an app. The body is an invitation's link or code, or the app's token. Raises NoCaller."""
+    text = (await body_of(request, LONGEST_TOKEN)).decode("utf-8", "replace").strip().rpartition("#code=")[2]
+    if not text.startswith(PREFIXES):
+        raise NoCaller("TOKEN_INVALID", "the body must be the link or code of an invitation, or a token from one")
+    token, caller = await _devices(request).renew(text)
+    content = {"token": token, "expires_in_s": int(caller.seconds_left()), "market": min(caller.markets)}
+    content |= {"person_id": caller.person_id, "roles": caller.roles, "device_id": caller.device_id}
+    return web.json_response(content, headers={"Cache-Control": "no-store"})
 
 
 async def issue_code(request: web.Request) -> web.Response:
@@ -172,6 +254,9 @@ async def issue_code(request: web.Request) -> web.Response:
 
 
 async def sign_out(request: web.Request) -> web.Response:
+    """Sign out the viewer's device for good, and delete its cookies."""
+    if (viewer := viewer_of(request)) is not None:
+        await _devices(request).sign_out(viewer)
     response = _session_response(request, None)
     cookies.clear(request, response)
     return response

@@ -45,6 +45,8 @@ class ErasureGuard:
             if PSEUDONYM.fullmatch(name):
                 text = f"{name!r} is the pseudonym of an erased person: you can only read its records"
                 raise WrongState("PERSON_ERASED", text, person_id=name)
+        if isinstance(command, commands.InvitePerson | commands.SignOut) and command.person_id in self.people:
+            actor = command.person_id  # the event would name them
         if actor in self.people and not isinstance(command, commands.ErasePerson):
             text = "this person is being erased: commands are refused until the erasure ends"
             raise WrongState("BEING_ERASED", text)

@@ -29,6 +29,7 @@ from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
 from services.worker.host.readiness import Readiness
 from services.worker.host.routes import Routes
+from services.worker.host.sign_outs import SignOuts
 from services.worker.host.tasks import Activity
 from services.worker.positions.positions import Positions
 
@@ -105,6 +106,7 @@ class ServedMarket:
         self._memory, self._readiness, self._eraser = memory, readiness, eraser
         self._failures, self._activity = failures, activity
         self._wrong_codes = WrongCodes()
+        self.sign_outs = SignOuts(self._readable_market)
         # The incident and the back-off of commands that recently could not be applied, by person and kind of command.
         self._paused: dict[tuple[int, type], tuple[str, BackOff]] = {}
 
@@ -131,6 +133,10 @@ class ServedMarket:
     def being_erased(self) -> set[str]:
         """Return the ids of the people whose erasure is in progress."""
         return self._eraser.people
+
+    def _readable_market(self) -> Market:
+        self._readiness.check_readable()
+        return self.market
 
     async def submit(self, command: commands.Command, view: Callable[[Market], T]) -> T:
         """Decide and apply a command, evaluate ``view(market)``, and return the result once the events are durable.

@@ -23,6 +23,7 @@ from dispatcher.money.tariffs import saturated
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import CLIENT
+from services.worker.host.devices import check_recent_sign_in
 from services.worker.host.idempotency import identity_of
 from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
@@ -113,6 +114,7 @@ class TransparencyService:
 
     async def erase_my_data(self, call: Call[pb.EraseMyDataRequest]) -> pb.EraseMyDataResponse:
         """Erase the person. A repeated request gets the same response, until the person has new data."""
+        check_recent_sign_in(call.caller)
         erasure = await self._erasures.erase(identity_of(call), call.request.person_id)
         return pb.EraseMyDataResponse(pseudonym=erasure.pseudonym, events=erasure.events, postponed=erasure.postponed)
 

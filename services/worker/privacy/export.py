@@ -38,6 +38,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from services.worker.host.devices import devices_of
 from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.courier_trail import CourierTrail
@@ -81,8 +82,10 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
         if person_id in queries.couriers(served.market):
             trail = CourierTrail(person_id, locations, offers, work_log, await _dropoffs(pool, market_id, person_id))
             await read_trail(pool, market_id, trail, last, queries.policy(served.market).currency_code)
+        profile = _profile(served.market, person_id, served.clock.now(), measured_us)
+        profile["devices"] = [_plain(device) for device in devices_of(served, person_id)]
         files = {
-            "profile.jsonl": _once(_profile(served.market, person_id, served.clock.now(), measured_us)),
+            "profile.jsonl": _once(profile),
             "locations.jsonl": _lines(locations),
             "offers.jsonl": _lines(offers),
             "work_log.jsonl": _lines(work_log),

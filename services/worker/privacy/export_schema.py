@@ -6,6 +6,7 @@ from typing import Any
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
+from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -61,6 +62,7 @@ def schema() -> dict[str, Any]:
             score=NUMBER,
             ratings=INTEGER,
             blocked_with=_list(TEXT),
+            devices=_list(ref(access_pb.Device)),
             account=ref(types_pb.AccountBalance),
             admission=ref(courier_pb.Admission),
             courier=ref(courier_pb.Courier),

@@ -15,11 +15,13 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.market import queries
+from gig.v1 import bus_pb2 as bus_pb
 from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.worker import Picture, Record
 from services.runtime.steps import Steps
+from services.worker.host import devices
 from services.worker.host.responses import record_accesses
 from services.worker.views.attention import AttentionList
 from services.worker.views.attention_sources import OverviewSources
@@ -130,3 +132,6 @@ class MarketPictures:
 
     async def record_access(self, page: str, caller: Caller) -> None:
         await record_accesses(self._served, Call(page, caller, Empty()))
+
+    async def session(self, request: bus_pb.SessionRequest, caller: Caller) -> bus_pb.SessionResponse:
+        return await devices.respond(self._served, request, caller)

@@ -146,6 +146,7 @@ def test_every_list_that_is_read_from_the_database_has_a_bulkhead() -> None:
     lists = {path for path in METHOD_TABLE if path.partition("/")[2].startswith("List")}
     # These are read from memory.
     assert {path for path in lists if not METHOD_TABLE[path].bulkhead} == {
+        "AccessService/ListDevices",
         "OversightService/ListAttention",
         "JobService/ListSeries",
     }

@@ -179,7 +179,7 @@ async def test_an_erasure_is_complete_although_the_market_moves_meanwhile(cluste
     await cluster.until_redundant()
     request = pb.EraseMyDataRequest(request_id="erase", person_id=PERSON)
     stub = rpc.TransparencyServiceStub(load.channels[0])
-    erasing = asyncio.ensure_future(stub.EraseMyData(request, metadata=load.wallet.client(PERSON)))
+    erasing = asyncio.ensure_future(stub.EraseMyData(request, metadata=load.wallet.fresh("client", PERSON)))
     await operations.move(cluster.workers.connection, market_id, cluster.workers.standbys_of(market_id)[0])
     assert (await erasing).pseudonym
     database = await asyncpg.connect(cluster.cluster.postgres.dsn)

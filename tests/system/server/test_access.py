@@ -14,6 +14,7 @@ import pytest
 from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher import policy
+from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2 as job_pb
@@ -190,6 +191,11 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
                 ("SetClientLimits", operations_pb.SetClientLimitsRequest, {"client_id": "x"}),
             )
         },
+        "AccessService/InvitePerson": access_pb.InvitePersonRequest(
+            request_id="cross", operator_id=person, person_id="guest", roles=["client"]
+        ),
+        "AccessService/ListDevices": access_pb.ListDevicesRequest(person_id=person),
+        "AccessService/SignOut": access_pb.SignOutRequest(request_id="cross", operator_id=person, person_id="guest"),
         "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
         "OperationsService/BatchIntervene": operations_pb.BatchInterveneRequest(
             request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]

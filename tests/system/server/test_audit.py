@@ -245,6 +245,11 @@ async def request_for(
         # A preview describes what would happen to people whom it does not name.
         about = {"audited-ann", "audited-bo"} if path == "OperationsService/BatchIntervene" else set()
         return ParseDict(caused | intervention_on(path, dealings), request), about
+    if path.startswith("AccessService/"):
+        guest: dict[str, Any] = {"person_id": "audited-guest"}
+        if path != "AccessService/ListDevices":
+            guest |= {"request_id": f"audit-{reader}", "operator_id": reader}
+        return ParseDict(guest | ({"roles": ["client"]} if "Invite" in path else {}), request), set()
     if path == "OversightService/CheckPlan":
         request.stops.add(job_id=dealings["job"], kind=1)
         request.stops.add(job_id=dealings["job"], kind=2)
@@ -321,7 +326,8 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
         if path in listed and not path.startswith("OperationsService/"):
             about = set()
         about |= await received(server, channel, path, role, reader, request)
-        if request is not None and "request_id" in request.DESCRIPTOR.fields_by_name:
+        # The response to a repeated sign-out is empty.
+        if request is not None and "request_id" in request.DESCRIPTOR.fields_by_name and "SignOut" not in path:
             await received(server, channel, path, role, reader, request)
             repeated.add(reader)
         expected[reader] = (path, about)

@@ -1,0 +1,1 @@
+"""Who is signed in: invitations, the devices that have used them, and sign-outs."""

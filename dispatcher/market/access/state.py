@@ -1,0 +1,97 @@
+"""The invitations, invited devices and sign-outs of a market.
+
+All times here are wall-clock times in microseconds since the Unix epoch, because tokens expire by the wall clock.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from dispatcher.core.ids import keyed_hash, pack
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.core.times import SECOND, micros
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+DAY_US = 86_400 * SECOND
+# A device that has not renewed its token for this long needs a new invitation.
+SESSION_US = 30 * DAY_US
+# How long the market remembers a person's sign-outs after the last one: longer than providers keep a session.
+SIGN_OUTS_KEPT_US = 400 * DAY_US
+
+
+def device_key(secret: bytes, person_id: str, device_id: str) -> bytes:
+    """Return what the log holds of a signed-out device with a JWT. It reveals neither id, and outlives an erasure."""
+    return keyed_hash(secret, pack(("device", person_id, device_id)))
+
+
+@dataclass(slots=True)
+class Access:
+    """``devices``: invitations and invited devices by id. ``sign_outs``: the sign-outs of JWTs by person."""
+
+    devices: dict[str, snapshot_pb.KeptDevice] = field(default_factory=dict)
+    sign_outs: dict[str, snapshot_pb.SignOuts] = field(default_factory=dict)
+    # The day, counted from the Unix epoch, on which expired records were last dropped
+    swept_day: int = 0
+    # person -> ids of their devices; follows from devices
+    _ids_of: dict[str, dict[str, None]] = field(default_factory=dict)
+    # The device_keys of all sign_outs
+    signed_out_keys: set[bytes] = field(default_factory=set)
+
+    def device(self, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
+        """Return an invitation or invited device, or None if it has ended."""
+        kept = self.devices.get(device_id)
+        return kept if kept is not None and wall_us < micros(kept.device.expire_time) else None
+
+    def ids_of(self, person_id: str) -> list[str]:
+        """Return the ids of a person's invitations and invited devices, the oldest first. Some may have expired."""
+        return list(self._ids_of.get(person_id, ()))
+
+    def add(self, kept: snapshot_pb.KeptDevice) -> None:
+        """Add a device, or replace the one with its id."""
+        self.devices[kept.device.device_id] = kept
+        self._ids_of.setdefault(kept.device.person_id, {})[kept.device.device_id] = None
+
+    def remove(self, device_id: str) -> None:
+        """Remove a device, if it is still there."""
+        if (kept := self.devices.pop(device_id, None)) is not None:
+            ids = self._ids_of[kept.device.person_id]
+            del ids[device_id]
+            if not ids:
+                del self._ids_of[kept.device.person_id]
+
+    def drop_expired(self, wall_us: int) -> None:
+        """Drop expired devices and old sign-outs, at most once a day."""
+        if wall_us // DAY_US == self.swept_day:
+            return
+        self.swept_day = wall_us // DAY_US
+        for device_id in [one for one in self.devices if self.device(one, wall_us) is None]:
+            self.remove(device_id)
+        for person_id, row in list(self.sign_outs.items()):
+            if micros(row.last_time) < wall_us - SIGN_OUTS_KEPT_US:
+                self.signed_out_keys.difference_update(one.device_key for one in row.devices)
+                del self.sign_outs[person_id]
+
+    def rename(self, erased: Erased) -> None:
+        """Replace an erased person's id by their pseudonym."""
+        if erased.person_id in self._ids_of:
+            self._ids_of[erased.pseudonym] = self._ids_of.pop(erased.person_id)
+            for device_id in self._ids_of[erased.pseudonym]:
+                redacted(self.devices[device_id], erased)
+        if erased.person_id in self.sign_outs:
+            self.sign_outs[erased.pseudonym] = redacted(self.sign_outs.pop(erased.person_id), erased)
+
+    def save(self) -> snapshot_pb.Access | None:
+        """Return the part of a snapshot; None if nobody was ever invited or signed out."""
+        if not self.swept_day:
+            return None
+        sign_outs = [self.sign_outs[person_id] for person_id in sorted(self.sign_outs)]
+        return snapshot_pb.Access(devices=self.devices.values(), sign_outs=sign_outs, swept_day=self.swept_day)
+
+    @classmethod
+    def restore(cls, saved: snapshot_pb.Access) -> Access:
+        """Return what ``save`` has saved."""
+        access = cls(sign_outs={row.person_id: row for row in saved.sign_outs}, swept_day=saved.swept_day)
+        access.signed_out_keys = {one.device_key for row in saved.sign_outs for one in row.devices}
+        for kept in saved.devices:
+            access.add(kept)
+        return access

@@ -1,0 +1,46 @@
+"""The form of invitations' codes and invited devices' tokens: ``<prefix><device id>_<secret><check digits>``.
+
+The device's id names its market. The check digits let an edge refuse a guess without asking the market.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+
+from dispatcher.core.ids import keyed_hash
+
+CODE, TOKEN = PREFIXES = "gigc_", "gigd_"
+# Wall seconds for which a token works. After that, it can only be renewed.
+TOKEN_LIFE_S = 3600
+SECRET_BYTES, CHECK_BYTES = 16, 8
+# The purpose of the key of the check digits, for Market.derived_key.
+CHECK_KEY = "check digits"
+_FORM = re.compile(r"gig[cd]_([A-Za-z0-9._-]{1,81})_[0-9a-f]{48}")
+
+
+def make(prefix: str, device_id: str, secret: bytes, check_key: bytes) -> str:
+    """Return a code or token. ``secret``: at least SECRET_BYTES that nobody can guess."""
+    text = f"{prefix}{device_id}_{secret[:SECRET_BYTES].hex()}"
+    return text + _check_digits(text, check_key)
+
+
+def device_of(token: str) -> str:
+    """Return the id of the device that a code or token names; empty for any other text."""
+    found = _FORM.fullmatch(token)
+    return found[1] if found else ""
+
+
+def is_genuine(token: str, check_key: bytes) -> bool:
+    """Return whether the market with this key has made a code or token. It may have ended since."""
+    return hmac.compare_digest(token[-2 * CHECK_BYTES :], _check_digits(token[: -2 * CHECK_BYTES], check_key))
+
+
+def hash_of(token: str) -> bytes:
+    """Return what the market stores of a code or token."""
+    return hashlib.sha256(token.encode()).digest()
+
+
+def _check_digits(text: str, check_key: bytes) -> str:
+    return keyed_hash(check_key, text.encode(), CHECK_BYTES).hex()

@@ -1,0 +1,144 @@
+"""Ask markets about the tokens of invited devices and about sign-outs, and make the links of invitations."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import time
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Iterable
+
+import grpc
+import segno
+
+from dispatcher.core.errors import DispatchError, MarketUnavailable, NoCaller
+from dispatcher.core.ids import market_of_id
+from dispatcher.market.access.decide import code_invalid, signed_out
+from gig.v1 import access_service_pb2 as access_pb
+from gig.v1.bus_pb2 import SessionRequest, SessionResponse
+from services.calls.access import PRIVILEGED
+from services.calls.caller import ALL_MARKETS, OPERATOR, Caller
+from services.calls.device_tokens import CODE, device_of, is_genuine
+from services.calls.errors import FailedCall
+
+# Passes a request to a market. Raises KeyError for an unknown market.
+Ask = Callable[[str, SessionRequest, Caller], Awaitable[SessionResponse]]
+EDGE = Caller(OPERATOR, "edge")
+# Wall seconds for which a market's response about a sign-out, or its key, counts as current.
+FRESH_S = 2.0
+MAX_CACHED = 20_000
+
+
+class Devices:
+    """``charge``: counts a question under a name, and raises Exhausted after too many.
+
+    ``markets``: returns the ids of all markets. ``url``: the address of the pages, with which links begin.
+    """
+
+    def __init__(self, ask: Ask, charge: Callable[[str], None], markets: Callable[[], Iterable[str]]) -> None:
+        self._ask, self._charge, self._markets, self.url = ask, charge, markets, ""
+        # The market checks each call for a sign-out, so a token's caller can stay here until the token expires.
+        self._callers: OrderedDict[str, Caller] = OrderedDict()
+        # market -> its key; market -> when it was last asked for it, in monotonic seconds
+        self._keys: dict[str, bytes] = {}
+        self._key_asked_s: dict[str, float] = {}
+        # (market, caller) -> whether the caller is signed out, and when that was asked
+        self._checked: OrderedDict[tuple[str, Caller], tuple[bool, float]] = OrderedDict()
+
+    async def caller(self, token: str) -> Caller:
+        """Return the caller whom a device's token proves. Raises NoCaller, Exhausted and MarketUnavailable."""
+        if token.startswith(CODE):
+            raise NoCaller("TOKEN_INVALID", "this is the code of an invitation: exchange it with POST /session/token")
+        caller = self._callers.get(token) or (await self._session(token, SessionRequest(identify=token)))[1]
+        if caller.seconds_left() <= 0:
+            raise NoCaller("TOKEN_EXPIRED", "the token has expired: renew it with POST /session/token")
+        return caller
+
+    async def renew(self, token: str) -> tuple[str, Caller]:
+        """Return a new token and its caller, for a token or an invitation's code. Raises as ``caller`` does."""
+        attempt = secrets.token_hex(16) if token.startswith(CODE) else ""
+        return await self._session(token, SessionRequest(renew=token, attempt=attempt))
+
+    async def check(self, market_id: str, caller: Caller) -> None:
+        """Raise NoCaller if a market has signed out the caller. While it does not respond, its last response holds.
+
+        ``market_id``: empty for the caller's first market.
+        """
+        own = self._markets_of(caller)
+        market_id = market_id if market_id in own else min(own, default="")
+        if not market_id:
+            return
+        key, now_s = (market_id, caller), time.monotonic()
+        is_signed_out, asked_s = self._checked.get(key, (False, -FRESH_S))
+        if now_s >= asked_s + FRESH_S:
+            try:
+                async with asyncio.timeout(FRESH_S):
+                    await self._ask(market_id, SessionRequest(check_caller=True), caller)
+                is_signed_out = False
+            except (DispatchError, FailedCall, KeyError, TimeoutError) as error:
+                is_signed_out = is_signed_out or is_refusal(error)
+            self._checked[key] = is_signed_out, now_s
+            if len(self._checked) > MAX_CACHED:
+                self._checked.popitem(last=False)
+        if is_signed_out:
+            raise signed_out()
+
+    async def sign_out(self, caller: Caller) -> None:
+        """Sign out the caller's device in all of their markets."""
+        for market_id in self._markets_of(caller):
+            try:
+                await self._ask(market_id, SessionRequest(sign_out=True), caller)
+            except (NoCaller, FailedCall) as error:
+                if not is_refusal(error):  # otherwise it is signed out already
+                    raise
+            self._checked.pop((market_id, caller), None)
+
+    def _markets_of(self, caller: Caller) -> list[str]:
+        return [one for one in self._markets() if not caller.markets or caller.markets & {one, ALL_MARKETS}]
+
+    def with_link(self, encoded: bytes) -> bytes:
+        """Return an InvitePersonResponse with its link and QR code. Link previews do not fetch what follows `#`."""
+        response = access_pb.InvitePersonResponse.FromString(encoded)
+        page = "me" if PRIVILEGED.isdisjoint(response.invitation.roles) else ""
+        response.link = f"{self.url}/{page}#code={response.code}"
+        response.qr_image = segno.make_qr(response.link).svg_data_uri(scale=4, light="white")
+        return response.SerializeToString()
+
+    async def _session(self, token: str, request: SessionRequest) -> tuple[str, Caller]:
+        device_id = device_of(token)
+        market_id = market_of_id(device_id)
+        if not market_id or not await self._is_genuine(market_id, token):
+            raise code_invalid() if token.startswith(CODE) else NoCaller("TOKEN_INVALID", "the token is not valid")
+        self._charge(token[: len(CODE)] + device_id)
+        found = await self._ask(market_id, request, EDGE)
+        roles, markets = tuple(found.roles), frozenset({market_id})
+        caller = Caller(roles[0], found.person_id, found.expires_s, roles, markets, device_id, found.signed_in_s)
+        self._callers[found.token] = caller
+        if len(self._callers) > MAX_CACHED:
+            self._callers.popitem(last=False)
+        return found.token, caller
+
+    async def _is_genuine(self, market_id: str, token: str) -> bool:
+        """Return whether a market has made a token. Guesses cause at most one question for its key in FRESH_S."""
+        if market_id in self._keys:
+            if is_genuine(token, self._keys[market_id]):
+                return True
+            if time.monotonic() < self._key_asked_s[market_id] + FRESH_S:
+                return False
+            self._key_asked_s[market_id] = time.monotonic()
+        try:
+            self._keys[market_id] = (await self._ask(market_id, SessionRequest(check_key=True), EDGE)).check_key
+        except KeyError:
+            return False
+        except MarketUnavailable:
+            if market_id not in self._keys:
+                raise
+        self._key_asked_s[market_id] = time.monotonic()
+        return is_genuine(token, self._keys[market_id])
+
+
+def is_refusal(error: Exception) -> bool:
+    """Return whether a market has refused a token, in this process or over the bus."""
+    if isinstance(error, FailedCall):
+        return bool(error.status.code == grpc.StatusCode.UNAUTHENTICATED.value[0])
+    return isinstance(error, NoCaller)

@@ -1,0 +1,99 @@
+"""Refuse callers who are signed out, end their open streams, and remember which devices have called lately."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import OrderedDict
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+
+from dispatcher.core.errors import NoCaller
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market, queries
+from dispatcher.market.access.decide import signed_out
+from services.calls.caller import Caller
+
+# The most people whose devices are remembered, and the most devices of each.
+MAX_PEOPLE, MAX_DEVICES = 20_000, 10
+
+
+def wall_us() -> int:
+    """Return the wall-clock time in microseconds since the Unix epoch."""
+    return time.time_ns() // 1000
+
+
+class SignOuts:
+    """``market``: returns the market that is in memory now."""
+
+    def __init__(self, market: Callable[[], Market]) -> None:
+        self._market = market
+        # person -> device -> its last caller and the wall-clock time; the latest last
+        self._seen: OrderedDict[str, dict[str, tuple[Caller, int]]] = OrderedDict()
+        # person -> the function that ends an open stream -> its caller
+        self._streams: dict[str, dict[Callable[[NoCaller], None], Caller]] = {}
+
+    def check(self, caller: Caller) -> None:
+        """Note the device of a call. Raises NoCaller if the caller is signed out."""
+        if self._is_signed_out(caller):
+            raise signed_out()
+        devices = self._seen.setdefault(caller.person_id, {})
+        self._seen.move_to_end(caller.person_id)
+        devices.pop(caller.device_id, None)
+        devices[caller.device_id] = caller, wall_us()
+        if len(devices) > MAX_DEVICES:
+            del devices[next(iter(devices))]
+        if len(self._seen) > MAX_PEOPLE:
+            self._seen.popitem(last=False)
+
+    def seen(self, person_id: str) -> dict[str, tuple[Caller, int]]:
+        """Return by device the person's recent callers who are not signed out, with the wall-clock time."""
+        streams = {caller.device_id: (caller, wall_us()) for caller in self._streams.get(person_id, {}).values()}
+        found = self._seen.get(person_id, {}) | streams
+        return {name: seen for name, seen in found.items() if name and not self._is_signed_out(seen[0])}
+
+    def watch(self, caller: Caller, end: Callable[[NoCaller], None]) -> None:
+        """Call ``end`` when the caller of a stream is signed out, until ``unwatch``."""
+        self._streams.setdefault(caller.person_id, {})[end] = caller
+
+    def unwatch(self, caller: Caller, end: Callable[[NoCaller], None]) -> None:
+        """Forget a stream. May be called twice."""
+        streams = self._streams.get(caller.person_id, {})
+        streams.pop(end, None)
+        if not streams:
+            self._streams.pop(caller.person_id, None)
+
+    @asynccontextmanager
+    async def interrupting(self, caller: Caller) -> AsyncIterator[None]:
+        """Raise NoCaller if the caller is signed out before or during the block."""
+        self.check(caller)
+
+        def end(_error: NoCaller) -> None:
+            with suppress(RuntimeError):  # the block is ending already
+                limit.reschedule(0)
+
+        self.watch(caller, end)
+        try:
+            async with asyncio.timeout(None) as limit:
+                yield
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            raise signed_out() from None
+        finally:
+            self.unwatch(caller, end)
+
+    def end_streams(self, person_id: str) -> None:
+        """End the streams of the person's devices that are signed out."""
+        for end, caller in list(self._streams.get(person_id, {}).items()):
+            if self._is_signed_out(caller):
+                end(signed_out())
+
+    def forget(self, person_id: str) -> None:
+        """Forget the devices of an erased person, and end the streams of their invited devices."""
+        self._seen.pop(person_id, None)
+        self.end_streams(person_id)
+
+    def _is_signed_out(self, caller: Caller) -> bool:
+        signed_in_us = int(caller.signed_in_s * SECOND)
+        return queries.is_signed_out(self._market(), caller.person_id, caller.device_id, signed_in_us)

@@ -1,0 +1,77 @@
+"""AccessService: invite people, list their devices, and sign them out."""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import replace
+
+from dispatcher.core import commands
+from dispatcher.core.ids import SECRET_BYTES, TOKEN_BYTES, id_of_token, keyed_hash
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, span
+from dispatcher.market import Market, queries
+from dispatcher.market.access.decide import invitation_ended
+from dispatcher.market.access.state import DAY_US
+from gig.v1 import access_service_pb2 as pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from services.calls import device_tokens
+from services.calls.call import Call
+from services.calls.caller import by_precedence
+from services.worker.host import devices
+from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
+from services.worker.host.sign_outs import wall_us
+
+# How long a link works, unless the request says otherwise.
+LIFETIME_US = 3 * DAY_US
+
+
+class AccessService:
+    def __init__(self, served: ServedMarket) -> None:
+        self._served = served
+        # Codes follow from this key, so that a repeated request gets the same one. It is never stored.
+        self._key = secrets.token_bytes(SECRET_BYTES)
+
+    async def invite_person(self, call: Call[pb.InvitePersonRequest]) -> pb.InvitePersonResponse:
+        """Return an invitation and its code. The edge adds the link."""
+        request, identity, served, now_us = call.request, identity_of(call), self._served, wall_us()
+        device_id = id_of_token(served.market_id, secrets.token_bytes(TOKEN_BYTES))
+        command = commands.InvitePerson(
+            request=identity,
+            operator_id=request.operator_id,
+            person_id=request.person_id,
+            device_id=device_id,
+            roles=by_precedence(request.roles),
+            token_hash=device_tokens.hash_of(self._code(device_id)),
+            wall_us=now_us,
+            expire_us=now_us + (span(request.lifetime) or LIFETIME_US),
+        )
+
+        def view(market: Market) -> snapshot_pb.KeptDevice | None:
+            kept = queries.find_device(market, market.subject(identity) or "", now_us)
+            return None if kept is None else copied(kept)
+
+        kept = await served.submit(command, view)
+        if kept is None or kept.device.kind != pb.DEVICE_KIND_INVITATION:
+            raise invitation_ended()
+        code = self._code(kept.device.device_id)
+        if (token_hash := device_tokens.hash_of(code)) != kept.token.token_hash:  # another process made the first code
+            again = replace(command, request=None, device_id=kept.device.device_id, token_hash=token_hash)
+            again = replace(again, expire_us=micros(kept.device.expire_time), replaces_code=True)
+            await served.submit(again, lambda _market: None)
+        return pb.InvitePersonResponse(invitation=kept.device, code=code)
+
+    async def list_devices(self, call: Call[pb.ListDevicesRequest]) -> pb.ListDevicesResponse:
+        found = await self._served.read(lambda _market: devices.devices_of(self._served, call.request.person_id))
+        return pb.ListDevicesResponse(devices=found)
+
+    async def sign_out(self, call: Call[pb.SignOutRequest]) -> pb.SignOutResponse:
+        asked = call.request
+        ended = await devices.sign_out(
+            self._served, asked.person_id, asked.device_id, asked.operator_id, identity_of(call)
+        )
+        return pb.SignOutResponse(devices=ended)
+
+    def _code(self, device_id: str) -> str:
+        check_key = self._served.market.derived_key(device_tokens.CHECK_KEY)
+        return device_tokens.make(device_tokens.CODE, device_id, keyed_hash(self._key, device_id.encode()), check_key)
