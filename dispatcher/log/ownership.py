@@ -56,7 +56,8 @@ class MarketLock:
 
         ``wait_s``: infinite to wait until the lock is free, also while the database cannot be reached. ``take_over``:
         fence the holder by a new epoch, and end its connection if it does not release the lock. ``only_epoch``: take
-        over only from the holder with this epoch; raise MarketHeld if the epoch has changed.
+        over only from the holder with this epoch; raise MarketHeld if the epoch has changed. That also waits until the
+        database can be reached, so that a standby keeps its copy of the market through a failover.
         """
         async with self._mutex:
             if self.held:
@@ -180,8 +181,13 @@ class MarketLock:
             (row,) = await self._fetch_past_silent("acquire", self._store.market_id, self._store.known.epoch)
             if row["epoch"] <= 0:
                 raise RestoreUnfinished(self._store.market_id)
-        elif not await self._fetch_past_silent("acquire_after", self._store.market_id, only_epoch):
-            raise MarketHeld(self._store.market_id, await self._holder())
+            return
+        while True:
+            with suppress(*DATABASE_ERRORS):
+                if await self._fetch_past_silent("acquire_after", self._store.market_id, only_epoch):
+                    return
+                raise MarketHeld(self._store.market_id, await self._holder())
+            await asyncio.sleep(RETRY_S)
 
     async def _end_holder(self) -> None:
         """End the holder's connection if PostgreSQL allows it. Otherwise the new epoch stops the holder."""

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+import asyncpg
 import pytest
 from prometheus_client import CollectorRegistry
 
@@ -60,6 +62,42 @@ async def test_nothing_is_lost_and_the_old_primary_is_not_used_when_it_wakes_up(
         await place_again_until_done(host, "after")
     async with serving(url) as restarted:
         assert queries.jobs(restarted.market).keys() == {"before", "after"}
+
+
+async def test_a_takeover_that_meets_the_hung_primary_goes_on_after_the_promotion(servers: ReplicatedPostgres) -> None:
+    database = Connector(servers.url)
+    pool = await open_pool(database, 8)
+    holder, standby = market_host(pool, "paris"), market_host(pool, "paris")
+    standby.supervision.start(database.watch())
+    await holder.start()
+    await standby.follow()
+    with servers.paused_primary():
+        holder.give_up()
+        starting = asyncio.create_task(standby.start(take_over=True, only_epoch=holder.database.store.epoch))
+        await servers.promote()
+        await starting
+    await place(standby, "after")
+    await asyncio.gather(holder.abandon(), standby.abandon())
+    standby.supervision.cancel()
+    pool.terminate()
+
+
+async def test_a_write_is_not_acknowledged_if_its_wait_for_the_replica_is_cancelled(
+    servers: ReplicatedPostgres,
+) -> None:
+    waiting = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+    async with serving(servers.url) as host:
+        operator = await asyncpg.connect(servers.primary.dsn)
+        await asyncio.to_thread(servers.replica.stop)
+        placing = asyncio.create_task(place(host, "unconfirmed"))
+        while not (await asyncio.wait([placing], timeout=0.05))[0]:
+            await operator.execute(waiting)
+        with pytest.raises(MarketUnavailable):
+            await placing
+        await operator.execute("ALTER SYSTEM RESET synchronous_standby_names")
+        await operator.execute("SELECT pg_reload_conf()")
+        await operator.close()
+        await place_again_until_done(host, "after")
 
 
 async def place_again_until_done(host: MarketHost, job_id: str) -> None:
