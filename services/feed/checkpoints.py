@@ -20,11 +20,15 @@ from gig.v1 import events_pb2 as events_pb
 from services.cluster.bus.subjects import token
 from services.feed import streams
 from services.feed.messages import DEFAULT_DECIMALS, branch_of, decimals_of, event_of
-from services.feed.streams import existing
+from services.feed.streams import FeedError, existing
 
 log = logging.getLogger(__name__)
 
 LOST = "Market %s has lost %d published events, %d to %d, in a failover or a restore: the feed continues on branch %d"
+OUTDATED = (
+    "the database has an earlier state of the market than the feed has published: waiting until a worker continues the "
+    "market there. If workers use another database, give the feed their URL"
+)
 
 
 # --- Checkpoints
@@ -35,13 +39,15 @@ class Checkpoint:
     """How far a market is published.
 
     ``sequence``, ``time_us``: the sequence and time of the last published event. ``decimals``: the decimal places that
-    positions keep, under the policy in force after that event. ``branch``: as in ``message_id``.
+    positions keep, under the policy in force after that event. ``branch``: as in ``message_id``. ``epoch``:
+    that of the log when the event was published.
     """
 
     sequence: int = 0
     time_us: int = 0
     decimals: int = DEFAULT_DECIMALS
     branch: int = 0
+    epoch: int = 0
 
     def is_first_of(self, events: Sequence[events_pb.Event]) -> bool:
         """Return whether the events begin with the last published one. Erasure and retention keep an event's time."""
@@ -95,24 +101,27 @@ class Checkpoints:
             yield [event_of(message.headers or {}, message.data) for message in messages]
 
 
-# --- Resuming after a crash of the feed a failover or a restore
+# --- Resuming after a crash of the feed, a failover or a restore
 
 
-async def resume_point(events: LogReader, checkpoints: Checkpoints) -> Checkpoint:
+async def resume_point(events: LogReader, checkpoints: Checkpoints, epoch: int) -> Checkpoint:
     """Return the last published event that the log still has. The stream can be ahead of the saved checkpoint.
 
-    If the log has lost published events, the result begins a new branch.
+    If the log has lost published events, the result begins a new branch. Raises FeedError until a writer has continued
+    such a log in a later ``epoch``: it may be that of a primary that was replaced.
     """
     saved = await checkpoints.load(events.market_id)
     in_stream = await checkpoints.last_in_stream(events.market_id) or saved
     last = max(saved, in_stream, key=lambda point: (point.branch, point.sequence))
+    if (epoch, await events.length()) < (saved.epoch, last.sequence):
+        raise FeedError(OUTDATED)
     start = saved if await _has(events, saved) else Checkpoint()
     if await _has(events, last):
         return await _advanced(events, replace(start, branch=last.branch), last.sequence)
     common = max(start.sequence, await _last_common(events, checkpoints, last.sequence))
     log.error(LOST, events.market_id, last.sequence - common, common + 1, last.sequence, last.branch + 1)
     point = await _advanced(events, replace(start, branch=last.branch + 1), common)
-    await checkpoints.save(events.market_id, point)
+    await checkpoints.save(events.market_id, replace(point, epoch=epoch))
     return point
 
 

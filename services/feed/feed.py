@@ -106,13 +106,14 @@ class MarketFeed:
     async def publish_next(self, epoch: int) -> tuple[int, int]:
         """Publish the next events, at most a batch, and return how many are new and how many the stream had already.
 
-        After an error, the next call finds out what the stream has. Raises FeedError if the market has no secret yet.
+        After an error, the next call finds out what the stream has. Raises FeedError if the log is outdated, or
+        has no secret yet.
         """
         redaction, self._redaction = self._redaction, None
         resumed = redaction is None or epoch != self._epoch
         if redaction is None or epoch != self._epoch:
             before = self.position
-            redaction, self._epoch = await self._resume(), epoch
+            redaction, self._epoch = await self._resume(epoch), epoch
             if before and self.position > before:
                 self._redaction = redaction
                 return 0, self.position - before
@@ -131,14 +132,14 @@ class MarketFeed:
                 if resumed:  # a second attempt at once would fail too
                     raise
                 return 0, 0
-            published = Checkpoint(last, last_us, redaction.decimals, self._published.branch)
+            published = Checkpoint(last, last_us, redaction.decimals, self._published.branch, epoch)
             await self._target.checkpoints.save(self.market_id, published)
             self._published, self.oldest_us = published, None
         self._redaction = redaction
         return len(events), 0
 
-    async def _resume(self) -> FeedRedaction:
-        point = self._published = await resume_point(self._log, self._target.checkpoints)
+    async def _resume(self, epoch: int) -> FeedRedaction:
+        point = self._published = await resume_point(self._log, self._target.checkpoints, epoch)
         return FeedRedaction(await self._secret(), point.decimals)
 
     async def _secret(self) -> bytes:

@@ -12,9 +12,10 @@ from nats.aio.client import Client
 
 from dispatcher.log.store import LogStore
 from gig.v1 import events_pb2 as events_pb
+from services.feed.checkpoints import Checkpoint, Checkpoints, resume_point
 from services.feed.messages import read_events, sequence_of
 from services.feed.processes import until_stopped
-from services.feed.streams import EVENTS_CONFIG, FeedError, filter_subjects, open_stream
+from services.feed.streams import CHECKPOINTS, EVENTS_CONFIG, FeedError, filter_subjects, open_bucket, open_stream
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
@@ -87,6 +88,20 @@ async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_cli
             found += [((await anext(messages)).headers or {})["Nats-Msg-Id"] for _ in range(15)]
     branches = {"": range(1, 61), "1:": range(41, 61), "2:": range(51, 66)}
     assert found == [f"{market}:{branch}{sequence}" for branch, part in branches.items() for sequence in part]
+
+
+async def test_the_feed_does_not_go_back_to_a_log_that_no_worker_has_continued(
+    pool: asyncpg.Pool, own_client: Client, busy_log: Log
+) -> None:
+    market, context = new_market(), own_client.jetstream()
+    store = await stored(pool, market, busy_log[:40])
+    checkpoints = Checkpoints(context, await open_bucket(context, CHECKPOINTS))
+    await open_stream(context, EVENTS_CONFIG)
+    for published_before in (Checkpoint(50, epoch=store.epoch), Checkpoint(30, epoch=store.epoch + 1)):
+        await checkpoints.save(market, published_before)
+        with pytest.raises(FeedError, match="waiting until a worker continues the market"):
+            await resume_point(store, checkpoints, store.epoch)
+    assert (await resume_point(store, checkpoints, store.epoch + 2)).branch == 1
 
 
 async def test_an_existing_stream_keeps_its_limits(own_client: Client) -> None:
