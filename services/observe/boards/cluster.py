@@ -53,10 +53,10 @@ MARKETS = Row(
             Query(total("gig_market_replicas", 'state="serving"', by="process"), "{{process}}"),
         ),
         lines(
-            "Epoch",
-            "The number of a market's writer. It grows with each takeover.",
+            "Events lost",
+            "Acknowledged events that a failover or a restore of the database has lost, since the worker's start.",
             "short",
-            each("gig_market_epoch", "{{process}}"),
+            Query(total("gig_log_lost_events_total", by="market"), "{{market}}"),
         ),
         lines(
             "Duration of takeovers",
