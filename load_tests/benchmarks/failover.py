@@ -87,7 +87,6 @@ async def promotion(busy: BusyCluster) -> AsyncIterator[None]:
     with servers.paused_primary():
         await asyncio.sleep(DETECT_S)
         await servers.promote()
-        busy.cluster.postgres = servers.primary
         yield
     await busy.until_busy()
     async with busy.waiting_for("the old primary to become a replica"):

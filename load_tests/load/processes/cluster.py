@@ -37,13 +37,18 @@ class LocalCluster:
 
     def __init__(self, folder: Path, nats_servers: int = 1) -> None:
         self.folder = folder
-        self.postgres = EmbeddedPostgres(folder)
+        self._first_postgres = EmbeddedPostgres(folder)
         # NATS must not advertise its addresses: some processes connect through relays, which they must not bypass.
         self.nats = LocalNats(folder / "nats", nats_servers, advertises=False)
         self.edges: dict[str, ServerProcess] = {}
         self.workers: dict[str, ServerProcess] = {}
         self._wallet: Wallet | None = None
         self.replication: ReplicatedPostgres | None = None
+
+    @property
+    def postgres(self) -> EmbeddedPostgres:
+        """The primary of the database."""
+        return self._first_postgres if self.replication is None else self.replication.primary
 
     @property
     def wallet(self) -> Wallet:
