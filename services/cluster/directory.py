@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import asdict
 from time import monotonic
 
@@ -31,6 +32,14 @@ from services.runtime.tasks import end_tasks
 log = logging.getLogger(__name__)
 
 BUCKET = "gig-markets"
+# The stream of the bucket, and the beginning of the subjects of its keys.
+STREAM, KEYS = f"KV_{BUCKET}", f"$KV.{BUCKET}."
+# The JetStream domain in which deploy/nats/permissions.conf shows the bucket to the operator.
+DOMAIN = "directory"
+# The NATS error code for a stream that has no further message.
+NO_MESSAGE = 10037
+# Wall seconds between two requests for new entries.
+READ_EVERY_S = 0.25
 # Copies of the bucket in a cluster of servers.
 REPLICAS = 3
 # Wall seconds until the next attempt, if JetStream cannot be reached.
@@ -42,16 +51,19 @@ SETTLED_AFTER_S = 5.0
 class NatsDirectory:
     """Keeps the entries that it has read, so that calls do not need JetStream. ``run`` watches for changes.
 
-    ``may_write``: whether this process may create the bucket. The others wait for it.
+    ``may_write``: whether this process may create the bucket. The others wait for it. ``domain``: the JetStream
+    domain of the bucket, if it has one.
     """
 
-    def __init__(self, connection: Client, *, may_write: bool) -> None:
+    def __init__(self, connection: Client, *, may_write: bool, domain: str | None = None) -> None:
         self._may_write, self._began_s = may_write, monotonic()
-        self._jetstream: JetStreamContext = connection.jetstream()
+        self._jetstream: JetStreamContext = connection.jetstream(domain=domain)
         self._entries: dict[str, MarketEntry] = {}
         # Entries of this process that are not stored yet.
         self._unsaved: dict[str, MarketEntry] = {}
         self._changed = asyncio.Event()
+        # Set when a heartbeat shows that the bucket may have a new entry.
+        self._outdated = asyncio.Event()
         # Set once all entries have been read.
         self.read = asyncio.Event()
 
@@ -73,6 +85,7 @@ class NatsDirectory:
         """Add what the heartbeat of a worker says about a market. ``worker_id``: empty while no worker serves it."""
         known = self._entries.get(market_id)
         if known is None or known.epoch < epoch:
+            self._outdated.set()
             area = None if known is None else known.service_area
             self._entries[market_id] = MarketEntry(market_id, worker_id, epoch, area)
 
@@ -96,10 +109,10 @@ class NatsDirectory:
 
     async def remove(self, market_id: str) -> None:
         """Remove the entry of a market that no longer exists. Raises NotFound."""
-        bucket = await self._bucket()
         try:
+            bucket = await self._bucket()
             await bucket.get(subjects.token(market_id))
-        except (KeyNotFoundError, InvalidKeyError):
+        except (NotFoundError, InvalidKeyError):
             raise NotFound("market", market_id, f"the directory has no market {shortened(market_id)!r}") from None
         await bucket.delete(subjects.token(market_id))
 
@@ -120,7 +133,7 @@ class NatsDirectory:
 
     async def _watch_and_store(self, bucket: KeyValue) -> None:
         """Watch and store until either fails. A TaskGroup cancels only once, and the NATS client can swallow that."""
-        parts = [asyncio.create_task(self._watch(bucket)), asyncio.create_task(self._store(bucket))]
+        parts = [asyncio.create_task(self._watch()), asyncio.create_task(self._store(bucket))]
         try:
             done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_EXCEPTION)
             for part in done:
@@ -128,18 +141,26 @@ class NatsDirectory:
         finally:
             await end_tasks(parts)
 
-    async def _watch(self, bucket: KeyValue) -> None:
-        watcher = await bucket.watchall()
-        try:
-            async for found in watcher:
-                if found is None:
-                    self.read.set()  # the entries that exist now have arrived
-                elif found.value:
-                    self._add(MarketEntry(**json.loads(found.value)))
-                else:
-                    self._entries.pop(subjects.market_of(found.key), None)
-        finally:
-            await watcher.stop()
+    async def _watch(self) -> None:
+        """Read each new entry. A consumer would need more rights: it can deliver entries to any subject."""
+        after = 0
+        while True:
+            try:
+                found = await self._jetstream.get_msg(STREAM, after + 1, f"{KEYS}>", next=True)
+            except NotFoundError as error:
+                if error.err_code != NO_MESSAGE:
+                    raise
+                self.read.set()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(READ_EVERY_S):
+                        await self._outdated.wait()
+                self._outdated.clear()
+                continue
+            after = found.seq or 0
+            if found.data:
+                self._add(MarketEntry(**json.loads(found.data)))
+            else:
+                self._entries.pop(subjects.market_of((found.subject or "").removeprefix(KEYS)), None)
 
     async def _store(self, bucket: KeyValue) -> None:
         while True:
@@ -154,6 +175,17 @@ class NatsDirectory:
         known = self._entries.get(entry.market_id)
         if known is None or known.epoch <= entry.epoch:
             self._entries[entry.market_id] = entry
+
+
+async def directory_of_operator(connection: Client) -> NatsDirectory:
+    """Return the directory as an operator reaches it: in its own domain, or without one on servers that have none."""
+    try:
+        await connection.request(f"$JS.{DOMAIN}.API.STREAM.INFO.{STREAM}", timeout=RETRY_S)
+    except nats.errors.NoRespondersError:
+        return NatsDirectory(connection, may_write=False)
+    except nats.errors.TimeoutError:
+        pass  # the domain exists, and JetStream has no leader now
+    return NatsDirectory(connection, may_write=False, domain=DOMAIN)
 
 
 async def _put(bucket: KeyValue, entry: MarketEntry) -> None:

@@ -13,7 +13,7 @@ from gig.v1 import bus_pb2 as pb
 from services.cluster.bus import subjects
 from services.cluster.bus.control import Record, command
 from services.cluster.bus.presence import EVERY_S
-from services.cluster.directory import NatsDirectory
+from services.cluster.directory import directory_of_operator
 from services.runtime.tasks import end_tasks
 
 # --- Listing
@@ -42,7 +42,7 @@ SERVED = (pb.MARKET_STATE_SERVING, pb.MARKET_STATE_MOVING)
 
 async def known_markets(connection: Client) -> list[str]:
     """Return the markets in the directory, including unserved ones. The list is empty without JetStream."""
-    directory = NatsDirectory(connection, may_write=False)
+    directory = await directory_of_operator(connection)
     reading = asyncio.create_task(directory.run())
     with suppress(TimeoutError):
         async with asyncio.timeout(LISTEN_S):
@@ -124,4 +124,5 @@ async def forget(connection: Client, market_id: str) -> None:
     if owner is not None:
         text = f"worker {owner.process_id!r} serves market {market_id!r}: stop it first"
         raise WrongState("MARKET_SERVED", text)
-    await NatsDirectory(connection, may_write=True).remove(market_id)
+    directory = await directory_of_operator(connection)
+    await directory.remove(market_id)

@@ -14,7 +14,6 @@ from nats.aio.msg import Msg
 
 from dispatcher.core.errors import DispatchError, MarketUnavailable, WrongState
 from services.cluster.bus import subjects
-from services.cluster.bus.subjects import published_to
 from services.runtime.logs import redacted_traceback
 from services.runtime.settings import NAME
 
@@ -56,7 +55,7 @@ async def receive_commands(connection: Client, worker_id: str, handlers: Mapping
         await message.respond(json.dumps(await _carry_out(message.data, handlers)).encode())
 
     subject = subjects.control(worker_id)
-    await connection.subscribe(subject, cb=published_to(subject, receive))
+    await connection.subscribe(subject, cb=receive)
 
 
 async def _carry_out(data: bytes, handlers: Mapping[str, Handler]) -> Record:

@@ -25,7 +25,6 @@ from services.calls.worker import Outbox
 from services.cluster.bus import subjects
 from services.cluster.bus.presence import Peers, Processes, began_again
 from services.cluster.bus.sending import BusMetrics, Sender, Traffic
-from services.cluster.bus.subjects import published_to
 from services.cluster.directory import NatsDirectory
 
 # --- One call or stream
@@ -236,7 +235,7 @@ class EdgeSide:
     async def start(self) -> None:
         """Receive responses and heartbeats."""
         responses = subjects.responses(self._edge_id)
-        await self._connection.subscribe(responses, cb=published_to(responses, self._receive))
+        await self._connection.subscribe(responses, cb=self._receive)
         await self._connection.subscribe(subjects.unserved(self._edge_id, "*"), cb=self._unserved)
         await self._connection.subscribe(subjects.WORKERS, cb=self._heartbeat)
         for others in (subjects.EDGES, subjects.FEEDS, subjects.WEBHOOKS):

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-
-from nats.aio.msg import Msg
-
 # The part of every subject that keeps a cluster apart from other users of the same servers.
 ROOT = "gig"
 # Heartbeats of workers, for edges and operators.
@@ -17,7 +13,6 @@ FEEDS = f"{ROOT}.presence.feed.*"
 WEBHOOKS = f"{ROOT}.presence.webhooks.*"
 # Heartbeats of all processes.
 EVERYBODY = f"{ROOT}.presence.*.*"
-Receive = Callable[[Msg], Awaitable[None]]
 
 
 def token(name: str) -> str:
@@ -58,17 +53,3 @@ def unserved(edge_id: str, market_id: str) -> str:
 def presence(role: str, process_id: str) -> str:
     """Return the subject of a process's heartbeats. ``role``: edge, worker, feed or webhooks."""
     return f"{ROOT}.presence.{role}.{process_id}"
-
-
-def published_to(subject: str, receive: Receive) -> Receive:
-    """Return a receiver that ignores messages that JetStream delivers from a stream.
-
-    NATS checks who may publish to a subject. But anyone who may read a stream can let JetStream deliver its messages to
-    any subject, for example events as calls of a market. Such a message keeps the subject that it was published to.
-    """
-
-    async def admit(message: Msg) -> None:
-        if message.subject == subject:
-            await receive(message)
-
-    return admit

@@ -29,7 +29,6 @@ from services.cluster.bus import live, subjects
 from services.cluster.bus.edge_side import WINDOW
 from services.cluster.bus.presence import Heartbeat, Peers
 from services.cluster.bus.sending import BusMetrics, Sender, Traffic
-from services.cluster.bus.subjects import published_to
 from services.runtime.nats import flush_all
 
 # --- One call or stream
@@ -221,7 +220,7 @@ class WorkerSide:
     async def start(self) -> None:
         """Receive frames for open streams, and the heartbeats of edges."""
         frames = subjects.worker(self._worker_id)
-        await self._connection.subscribe(frames, cb=published_to(frames, self._receive_further))
+        await self._connection.subscribe(frames, cb=self._receive_further)
         await self._connection.subscribe(subjects.EDGES, cb=self._edge_heartbeat)
 
     async def run(self) -> None:
@@ -231,7 +230,7 @@ class WorkerSide:
     async def serve(self, entry: MarketEntry, service: MarketService) -> MarketOnBus:
         """Receive the calls of a market, and announce it."""
         calls, receive = subjects.calls(entry.market_id), partial(self._receive, entry.market_id, service)
-        subscription = await self._connection.subscribe(calls, cb=published_to(calls, receive))
+        subscription = await self._connection.subscribe(calls, cb=receive)
         try:
             await flush_all(self._connection)
         except BaseException:  # also if the call is cancelled

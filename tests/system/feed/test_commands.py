@@ -39,7 +39,7 @@ async def test_a_webhook_gets_its_dead_letters_when_it_works_again(
         _, out, _ = await run(nats, "add", receiver.url, "--market", market, "--json")
         added = json.loads(out)
         receiver.secret = added["secret"]
-        given_up = await operator.subscribe(f"gig.dead.{added['id']}")
+        given_up = await operator.jetstream().subscribe(f"gig.dead.{added['id']}", ordered_consumer=True)
         await stored(pool, market, busy_log[:3])
         async with feeding(pool, client, market), delivering(client, Retries(attempts=1)):
             for _ in range(3):

@@ -44,7 +44,7 @@ async def test_every_event_arrives_in_the_order_of_its_job_and_the_rest_are_dead
 ) -> None:
     market, log = new_market(), busy_log[:300]
     async with receiving(failing_at_random()) as receiver, subscribed(client, receiver, market) as (_, subscription):
-        given_up = await operator.subscribe(f"gig.dead.{subscription.id}")
+        given_up = await operator.jetstream().subscribe(f"gig.dead.{subscription.id}", ordered_consumer=True)
         await stored(pool, market, log)
         async with feeding(pool, client, market), delivering(client):
             await receiver.until(len(log) - 1)
@@ -142,7 +142,7 @@ async def test_the_log_says_why_an_endpoint_gets_no_events(
 ) -> None:
     market = new_market()
     async with receiving() as receiver, subscribed(client, receiver, market) as (_, subscription):
-        given_up = await operator.subscribe(f"gig.dead.{subscription.id}")
+        given_up = await operator.jetstream().subscribe(f"gig.dead.{subscription.id}", ordered_consumer=True)
         await stored(pool, market, busy_log[:1])
         async with feeding(pool, client, market), delivering(client, allow_private=False):
             await given_up.next_msg(timeout=None)

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Iterator
+from contextlib import AsyncExitStack
+from typing import get_args
 
 import pytest
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 from nats.js.api import ConsumerConfig
 
-from services.cluster.bus.subjects import published_to
+from services.cluster.directory import DOMAIN, NatsDirectory, directory_of_operator
 from services.feed import streams
 from services.feed.streams import DEAD_LETTERS_CONFIG, EVENTS_CONFIG, open_bucket, open_stream
 from services.local.nats import LocalNats, User
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats, flush_all
+from services.runtime.tasks import end_tasks
 from tests.support.hosting import running_nats
 
 
@@ -90,18 +94,19 @@ async def test_only_an_operator_changes_or_deletes_streams(nats: LocalNats, user
     assert await refused(nats, user, "publish", FOR_OPERATORS) == set(FOR_OPERATORS)
 
 
-async def test_workers_write_the_directory_and_edges_watch_it(nats: LocalNats) -> None:
+async def test_workers_write_the_directory_edges_read_it_and_operators_remove_from_it(nats: LocalNats) -> None:
     async with await connected(nats, "worker") as worker, await connected(nats, "edge") as edge:
         written = await worker.jetstream().create_key_value(bucket="gig-markets")
-        await written.put("lyon", b"worker-1")
-        directory = await edge.jetstream().key_value("gig-markets")
-        assert (await directory.get("lyon")).value == b"worker-1"
-        watcher = await directory.watchall()
-        await written.put("lyon", b"worker-2")
-        async for entry in watcher:
-            if entry is not None and entry.value == b"worker-2":
-                break
-        await watcher.stop()
+        await written.put("lyon", b'{"market_id": "lyon"}')
+        async with await connected(nats, "operator") as operator:
+            for expected in (["lyon"], []):
+                directory = NatsDirectory(edge, may_write=False)
+                reading = asyncio.create_task(directory.run())
+                await directory.read.wait()
+                await end_tasks([reading])
+                assert list(directory.markets) == expected
+                if expected:
+                    await (await directory_of_operator(operator)).remove("lyon")
 
 
 async def test_workers_answer_operators(nats: LocalNats) -> None:
@@ -114,33 +119,53 @@ async def test_workers_answer_operators(nats: LocalNats) -> None:
         assert (await operator.request("gig.w.worker-1.control", b"move")).data == b"moved"
 
 
-async def test_a_worker_ignores_events_that_a_consumer_delivers_as_calls(nats: LocalNats) -> None:
-    arrived: asyncio.Queue[bytes] = asyncio.Queue()
-    accepted: asyncio.Queue[bytes] = asyncio.Queue()
+# Requests to which the server responds: (subject, body).
+REQUESTS = [
+    *((f"$JS.API.STREAM.{action}.{stream}", b"") for action in ("INFO", "CREATE") for stream in STREAMS),
+    *((f"$JS.API.{way}.{stream}", b'{"seq": 1}') for way in ("STREAM.MSG.GET", "DIRECT.GET") for stream in STREAMS),
+    *((subject, b"") for subject in ("gig.events.x.y", "$KV.gig-markets.x", "gig.m.x.calls", "gig.w.x.frames")),
+]
+# A subject that a user receives, and the user who may send it there.
+CHANNELS: dict[str, tuple[User, User]] = {
+    "gig.m.paris.calls": ("worker", "edge"),
+    "gig.w.worker-1.frames": ("worker", "edge"),
+    "gig.presence.edge.edge-1": ("worker", "edge"),
+    "gig.w.worker-1.control": ("worker", "operator"),
+    "gig.e.edge-1.answers": ("edge", "worker"),
+    "gig.presence.worker.worker-1": ("edge", "worker"),
+    "gig.presence.feed.feed-1": ("edge", "feed"),
+}
+STORED = {"gig.events.forged.y": "GIG_EVENTS", "$KV.gig-markets.forged": "KV_gig-markets"}
 
-    async def arrive(message: Msg) -> None:
-        arrived.put_nowait(message.data)
 
-    async def accept(message: Msg) -> None:
-        accepted.put_nowait(message.data)
-
-    subject = "gig.m.paris.calls"
-    async with (
-        await connected(nats, "worker") as worker,
-        await connected(nats, "feed") as feed,
-        await connected(nats, "edge") as edge,
-    ):
-        await worker.subscribe(subject, cb=published_to(subject, accept))
-        await worker.subscribe(subject, cb=arrive)
-        await flush_all(worker)
-        context = feed.jetstream()
-        await open_stream(context, EVENTS_CONFIG)
-        await context.publish(streams.event_subject("paris", "job_placed"), b"forged")
-        await context.add_consumer(streams.EVENTS, ConsumerConfig(name="forger", deliver_subject=subject))
-        assert await arrived.get() == b"forged"
-        await edge.publish(subject, b"call")
-        assert await accepted.get() == b"call"
-        await context.delete_consumer(streams.EVENTS, "forger")
+@pytest.mark.parametrize("user", OWN)
+async def test_no_user_makes_the_server_speak_to_another_user_or_to_a_stream(nats: LocalNats, user: User) -> None:
+    async with AsyncExitStack() as stack:
+        clients = {one: await stack.enter_async_context(await connected(nats, one)) for one in get_args(User)}
+        await open_stream(clients["feed"].jetstream(), EVENTS_CONFIG)
+        await clients["feed"].jetstream().publish("gig.events.x.y", b"")
+        await clients["worker"].jetstream().create_key_value(bucket="gig-markets")
+        channels = {subject: ends for subject, ends in CHANNELS.items() if user not in ends}
+        listening = {subject: await clients[ends[0]].subscribe(subject) for subject, ends in channels.items()}
+        for client in clients.values():
+            await flush_all(client)
+        own = {"feed": "gig.events.forged.y", "worker": "$KV.gig-markets.forged"}.get(user)
+        for target in {*channels, *STORED, *FOR_OPERATORS} - {own}:
+            for subject, body in REQUESTS:
+                await clients[user].publish(subject, body, reply=target)
+                await clients[user].publish(subject, body, headers={"Nats-Trace-Dest": target})
+            for stream in STREAMS:
+                consumer = {"stream_name": stream, "config": {"deliver_subject": target, "ack_policy": "none"}}
+                await clients[user].publish(f"$JS.API.CONSUMER.CREATE.{stream}", json.dumps(consumer).encode(), target)
+        await flush_all(clients[user])
+        for subject, stream in STORED.items():
+            context = clients["operator"].jetstream(domain=DOMAIN if stream.startswith("KV") else None)
+            state = (await context.stream_info(stream, subjects_filter=subject)).state
+            assert not state.subjects
+            assert state.messages or stream.startswith("KV")
+        for subject, (_, sender) in channels.items():
+            await clients[sender].publish(subject, b"first")
+            assert (await listening[subject].next_msg(60)).data == b"first"
 
 
 async def test_the_feed_publishes_events_and_delivers_them_to_webhooks(nats: LocalNats) -> None:
