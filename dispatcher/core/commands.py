@@ -418,7 +418,7 @@ class SignOut(Command):
     """Sign out a device, or without ``device_id`` a person. ``operator_id``: empty if the person signs out.
 
     ``ahead_ids``: the person's devices whose JWTs state a sign-in after ``wall_us``, because their issuer's clock is
-    ahead.
+    ahead. ``ahead_us``: the latest of these sign-ins.
     """
 
     operator_id: str = ""
@@ -426,6 +426,7 @@ class SignOut(Command):
     wall_us: int
     device_id: str = ""
     ahead_ids: tuple[str, ...] = ()
+    ahead_us: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -46,6 +46,7 @@ class Caller:
     ``roles``: all roles of the person, by precedence; by default only ``role``.
     ``markets``: the markets that the token names, or ALL_MARKETS. Only the edge knows them.
     ``device_id``: the device that holds the token. ``signed_in_s``: when the person signed in there; 0 if unknown.
+    ``states_sign_in``: the token states that time (auth_time). Otherwise it is the token's own, which a renewal moves.
     """
 
     role: str
@@ -55,6 +56,7 @@ class Caller:
     markets: frozenset[str] = frozenset()
     device_id: str = ""
     signed_in_s: float = 0.0
+    states_sign_in: bool = False
     _principal: str = field(default="", init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

@@ -360,10 +360,15 @@ _ROWS = (
         "OversightService/ListAttention", anybody("jobs and people that need attention", OPERATOR, about=About.LISTED)
     ),
     Method(
-        "AccessService/InvitePerson", own("an invitation", "operator_id", OPERATOR, about=About.LISTED), extra_cost=4
+        "AccessService/InvitePerson",
+        own("an invitation", "operator_id", OPERATOR, about=About.LISTED),
+        extra_cost=4,
+        for_pages=True,
     ),
     Method("AccessService/ListDevices", anybody("a person's devices", OPERATOR, about=About.LISTED)),
-    Method("AccessService/SignOut", own("a person's devices", "operator_id", OPERATOR, about=About.LISTED)),
+    Method(
+        "AccessService/SignOut", own("a person's devices", "operator_id", OPERATOR, about=About.LISTED), for_pages=True
+    ),
 )
 METHOD_TABLE: Mapping[str, Method] = complete({row.path: row for row in _ROWS}, METHODS, "methods")
 

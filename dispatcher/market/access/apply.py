@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import micros, set_time
+from dispatcher.core.times import micros, set_time, timestamp
 from dispatcher.market.access.state import SESSION_US
 from dispatcher.market.engine.state import MarketState
 from gig.v1 import access_service_pb2 as access_pb
@@ -54,11 +54,13 @@ def signed_out(state: MarketState, event: Event) -> None:
     row.last_time.CopyFrom(body.wall_time)
     until_us = micros(body.wall_time) if body.everywhere else 0
     for key in body.device_keys:
-        row.devices.add(device_key=key, time=body.wall_time)
-        access.signed_out_keys.add(key)
+        time_us = max(micros(body.wall_time), micros(body.ahead_time), access.signed_out_keys.get(key, 0))
+        access.forget_key(key)
+        row.devices.add(device_key=key, time=timestamp(time_us))
+        access.signed_out_keys[key] = time_us
     while len(row.devices) > MAX_SIGNED_OUT:
         oldest = row.devices.pop(0)
-        access.signed_out_keys.discard(oldest.device_key)
-        until_us = max(until_us, micros(oldest.time))
+        del access.signed_out_keys[oldest.device_key]
+        until_us = max(until_us, min(micros(oldest.time), micros(body.wall_time)))
     if until_us > micros(row.until_time):
         set_time(row.until_time, until_us)

@@ -47,8 +47,11 @@ def devices_of(state: MarketState, person_id: str, wall_us: int) -> list[access_
     return [kept.device for kept in found if kept is not None]
 
 
-def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_us: int) -> bool:
-    """Return whether the market refuses the token of a device, on which the person signed in at ``signed_in_us``."""
+def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:
+    """Return whether the market refuses the token of a device, on which the person signed in at ``signed_in_us``.
+
+    ``is_stated``: the token states that time. Only then can a later sign-in be told from the renewal of a token.
+    """
     access = state.access
     if is_invited(state, device_id):
         kept = access.devices.get(device_id)
@@ -59,7 +62,8 @@ def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_
         row = access.sign_outs.get(name)
         if row is not None and row.HasField("until_time") and signed_in_us <= micros(row.until_time):
             return True
-    return device_key(state.secret, person_id, device_id) in access.signed_out_keys
+    until_us = access.signed_out_keys.get(device_key(state.secret, person_id, device_id))
+    return until_us is not None and (signed_in_us <= until_us or not is_stated)
 
 
 def token_of(kept: snapshot_pb.KeptDevice, token_hash: bytes) -> snapshot_pb.KeptToken:
@@ -138,7 +142,9 @@ def sign_out(state: MarketState, command: commands.SignOut, now_us: int, drafts:
             raise NotFound("device", device_id, f"{person_id!r} has no device {device_id!r}: list their devices")
         body.device_id = device_id
     else:
-        keys = (device_key(state.secret, person_id, one) for one in ((device_id,) if device_id else command.ahead_ids))
-        body.device_keys.extend(key for key in keys if key not in state.access.signed_out_keys)
+        ids = (device_id,) if device_id else command.ahead_ids
+        body.device_keys.extend(device_key(state.secret, person_id, one) for one in ids)
+        if command.ahead_ids:
+            body.ahead_time.CopyFrom(timestamp(command.ahead_us))
     drafts.add(signed_out=body)
     return ""

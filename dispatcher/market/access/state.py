@@ -34,8 +34,8 @@ class Access:
     swept_day: int = 0
     # person -> ids of their devices; follows from devices
     _ids_of: dict[str, dict[str, None]] = field(default_factory=dict)
-    # The device_keys of all sign_outs
-    signed_out_keys: set[bytes] = field(default_factory=set)
+    # device key -> the time after which a new sign-in counts; follows from sign_outs
+    signed_out_keys: dict[bytes, int] = field(default_factory=dict)
 
     def device(self, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
         """Return an invitation or invited device, or None if it has ended."""
@@ -59,6 +59,13 @@ class Access:
             if not ids:
                 del self._ids_of[kept.device.person_id]
 
+    def forget_key(self, key: bytes) -> None:
+        """Forget the sign-out of a device with a JWT. After an erasure, it may be listed under a pseudonym."""
+        if self.signed_out_keys.pop(key, None) is not None:
+            rows = (row.devices for row in self.sign_outs.values())
+            devices, found = next((devices, one) for devices in rows for one in devices if one.device_key == key)
+            devices.remove(found)
+
     def drop_expired(self, wall_us: int) -> None:
         """Drop expired devices and old sign-outs, at most once a day."""
         if wall_us // DAY_US == self.swept_day:
@@ -68,7 +75,8 @@ class Access:
             self.remove(device_id)
         for person_id, row in list(self.sign_outs.items()):
             if micros(row.last_time) < wall_us - SIGN_OUTS_KEPT_US:
-                self.signed_out_keys.difference_update(one.device_key for one in row.devices)
+                for one in row.devices:
+                    del self.signed_out_keys[one.device_key]
                 del self.sign_outs[person_id]
 
     def rename(self, erased: Erased) -> None:
@@ -91,7 +99,7 @@ class Access:
     def restore(cls, saved: snapshot_pb.Access) -> Access:
         """Return what ``save`` has saved."""
         access = cls(sign_outs={row.person_id: row for row in saved.sign_outs}, swept_day=saved.swept_day)
-        access.signed_out_keys = {one.device_key for row in saved.sign_outs for one in row.devices}
+        access.signed_out_keys = {one.device_key: micros(one.time) for row in saved.sign_outs for one in row.devices}
         for kept in saved.devices:
             access.add(kept)
         return access

@@ -293,6 +293,6 @@ def devices(market: Market, person_id: str, wall_us: int) -> list[access_pb.Devi
     return access.devices_of(market.state, person_id, wall_us)
 
 
-def is_signed_out(market: Market, person_id: str, device_id: str, signed_in_us: int) -> bool:
+def is_signed_out(market: Market, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:
     """Return whether the market refuses the tokens of a device, on which the person signed in at that time."""
-    return access.is_signed_out(market.state, person_id, device_id, signed_in_us)
+    return access.is_signed_out(market.state, person_id, device_id, signed_in_us, is_stated)

@@ -48,6 +48,7 @@ def _first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.Edg
         roles=call.caller.roles,
         device_id=call.caller.device_id,
         signed_in_s=call.caller.signed_in_s,
+        states_sign_in=call.caller.states_sign_in,
         seconds_left=call.seconds_left,
         traceparent=call.traceparent,
         language=call.language,

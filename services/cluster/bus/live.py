@@ -76,7 +76,12 @@ class RemoteLiveMarket:
 def caller_of(frame: pb.EdgeFrame) -> Caller:
     """Return the caller of a frame that begins a call."""
     return Caller(
-        frame.role, frame.person_id, roles=tuple(frame.roles), device_id=frame.device_id, signed_in_s=frame.signed_in_s
+        frame.role,
+        frame.person_id,
+        roles=tuple(frame.roles),
+        device_id=frame.device_id,
+        signed_in_s=frame.signed_in_s,
+        states_sign_in=frame.states_sign_in,
     )
 
 

@@ -7,9 +7,11 @@ import secrets
 import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 
-import grpc
 import segno
+from google.rpc.code_pb2 import UNAUTHENTICATED
+from google.rpc.error_details_pb2 import ErrorInfo
 
 from dispatcher.core.errors import DispatchError, MarketUnavailable, NoCaller
 from dispatcher.core.ids import market_of_id
@@ -36,7 +38,7 @@ class Devices:
     """
 
     def __init__(self, ask: Ask, charge: Callable[[str], None], markets: Callable[[], Iterable[str]]) -> None:
-        self._ask, self._charge, self._markets, self.url = ask, charge, markets, ""
+        self._ask_market, self._charge, self._markets, self.url = ask, charge, markets, ""
         # The market checks each call for a sign-out, so a token's caller can stay here until the token expires.
         self._callers: OrderedDict[str, Caller] = OrderedDict()
         # market -> its key; market -> when it was last asked for it, in monotonic seconds
@@ -76,7 +78,7 @@ class Devices:
                     await self._ask(market_id, SessionRequest(check_caller=True), caller)
                 is_signed_out = False
             except (DispatchError, FailedCall, KeyError, TimeoutError) as error:
-                is_signed_out = is_signed_out or is_refusal(error)
+                is_signed_out = is_signed_out or isinstance(error, NoCaller)
             self._checked[key] = is_signed_out, now_s
             if len(self._checked) > MAX_CACHED:
                 self._checked.popitem(last=False)
@@ -86,12 +88,19 @@ class Devices:
     async def sign_out(self, caller: Caller) -> None:
         """Sign out the caller's device in all of their markets."""
         for market_id in self._markets_of(caller):
-            try:
+            with suppress(NoCaller):  # it is signed out already
                 await self._ask(market_id, SessionRequest(sign_out=True), caller)
-            except (NoCaller, FailedCall) as error:
-                if not is_refusal(error):  # otherwise it is signed out already
-                    raise
             self._checked.pop((market_id, caller), None)
+
+    async def _ask(self, market_id: str, request: SessionRequest, caller: Caller) -> SessionResponse:
+        """Raise a refusal as NoCaller, also if it has come over the bus."""
+        try:
+            return await self._ask_market(market_id, request, caller)
+        except FailedCall as failed:
+            info = ErrorInfo()
+            if failed.status.code == UNAUTHENTICATED and any(one.Unpack(info) for one in failed.status.details):
+                raise NoCaller(info.reason, failed.status.message) from None
+            raise
 
     def _markets_of(self, caller: Caller) -> list[str]:
         return [one for one in self._markets() if not caller.markets or caller.markets & {one, ALL_MARKETS}]
@@ -130,15 +139,8 @@ class Devices:
             self._keys[market_id] = (await self._ask(market_id, SessionRequest(check_key=True), EDGE)).check_key
         except KeyError:
             return False
-        except MarketUnavailable:
+        except (MarketUnavailable, FailedCall):
             if market_id not in self._keys:
                 raise
         self._key_asked_s[market_id] = time.monotonic()
         return is_genuine(token, self._keys[market_id])
-
-
-def is_refusal(error: Exception) -> bool:
-    """Return whether a market has refused a token, in this process or over the bus."""
-    if isinstance(error, FailedCall):
-        return bool(error.status.code == grpc.StatusCode.UNAUTHENTICATED.value[0])
-    return isinstance(error, NoCaller)

@@ -182,6 +182,7 @@ def _caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ...], lo
         markets=_markets(claims),
         device_id=_device_id(token, claims),
         signed_in_s=_time(claims, "auth_time") or _time(claims, "iat") or 0.0,
+        states_sign_in=bool(_time(claims, "auth_time")),
     )
 
 

@@ -91,7 +91,7 @@ class Redirects:
         }
         if self._settings.oidc_audience != self._provider.client_id:
             query["audience"] = self._settings.oidc_audience
-        if "again" in request.query:
+        if "again" in request.query or cookies.SIGNED_OUT.read(request):
             query |= {"max_age": "0", "prompt": "login"}
         response = _redirect(str(URL(discovery.authorization_endpoint or "").update_query(query)))
         ATTEMPT.write(request, response, f"{secret}.{_encoded(page)}", ATTEMPT_S)

@@ -97,6 +97,8 @@ _CALLER = web.RequestKey[Caller | DispatchError | FailedCall]("caller")
 _RENEWED = web.RequestKey[str]("renewed")
 # Wall seconds between two checks whether the viewer of a live feed is signed out.
 CHECK_EVERY_S = 0.5
+# Wall seconds that a viewer who signs out waits for the markets.
+SIGN_OUT_S = 10.0
 
 
 async def identify(request: web.Request) -> None:
@@ -203,11 +205,32 @@ def _session_response(request: web.Request, viewer: Caller | None) -> web.Respon
             content["sign_out_url"] = redirects.sign_out_url(request)
         if viewer is not None and math.isfinite(viewer.expires_s):
             content |= {"expires_s": viewer.expires_s, "expires_in_s": viewer.seconds_left()}
+    if request.method == "GET" and _is_signed_out(request):
+        content["signed_out"] = True
     return web.json_response(content, headers={"Cache-Control": "no-store"})
 
 
+def _is_signed_out(request: web.Request) -> bool:
+    found = request[_CALLER]
+    return isinstance(found, NoCaller) and found.reason in ("SIGNED_OUT", "TOKEN_REPLACED")
+
+
 async def session(request: web.Request) -> web.Response:
-    return _session_response(request, viewer_of(request))
+    """Return the viewer, and end the browser's session if they are signed out. Raises if the market cannot tell now."""
+    found = request[_CALLER]
+    if not isinstance(found, Caller | NoCaller) and cookies.TOKEN.read(request).startswith(TOKEN):
+        raise found
+    response = _session_response(request, viewer_of(request))
+    if _is_signed_out(request) and AUTHORIZATION not in request.headers:
+        _end_session(request, response)
+    return response
+
+
+def _end_session(request: web.Request, response: web.Response) -> None:
+    """Delete the cookies, so that nothing is renewed. The provider must then ask for the password again."""
+    cookies.clear(request, response)
+    if REDIRECTS in request.app:
+        cookies.SIGNED_OUT.write(request, response, "1", SESSION_US / SECOND)
 
 
 async def sign_in(request: web.Request) -> web.Response:
@@ -254,9 +277,11 @@ async def issue_code(request: web.Request) -> web.Response:
 
 
 async def sign_out(request: web.Request) -> web.Response:
-    """Sign out the viewer's device for good, and delete its cookies."""
+    """Sign out the viewer's device, and delete its cookies. The browser is signed out even if a market is away."""
     if (viewer := viewer_of(request)) is not None:
-        await _devices(request).sign_out(viewer)
+        with suppress(DispatchError, FailedCall, TimeoutError):
+            async with asyncio.timeout(SIGN_OUT_S):
+                await _devices(request).sign_out(viewer)
     response = _session_response(request, None)
-    cookies.clear(request, response)
+    _end_session(request, response)
     return response

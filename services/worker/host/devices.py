@@ -51,13 +51,16 @@ async def sign_out(
 ) -> list[pb.Device]:
     """Sign out a device, or without ``device_id`` a person. Return the known devices that have ended."""
     before, now_us = devices_of(served, person_id), wall_us()
+    ending = (one for one in before if device_id in ("", one.device_id))
+    ahead = {one.device_id: micros(one.sign_in_time) for one in ending if micros(one.sign_in_time) > now_us}
     command = commands.SignOut(
         request=request,
         operator_id=operator_id,
         person_id=person_id,
         device_id=device_id,
         wall_us=now_us,
-        ahead_ids=tuple(one.device_id for one in before if micros(one.sign_in_time) > now_us),
+        ahead_ids=tuple(ahead),
+        ahead_us=max(ahead.values(), default=0),
     )
     await served.submit(command, lambda _market: served.sign_outs.end_streams(person_id))
     left = {one.device_id for one in devices_of(served, person_id)}

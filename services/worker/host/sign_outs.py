@@ -96,4 +96,6 @@ class SignOuts:
 
     def _is_signed_out(self, caller: Caller) -> bool:
         signed_in_us = int(caller.signed_in_s * SECOND)
-        return queries.is_signed_out(self._market(), caller.person_id, caller.device_id, signed_in_us)
+        return queries.is_signed_out(
+            self._market(), caller.person_id, caller.device_id, signed_in_us, caller.states_sign_in
+        )

@@ -7,6 +7,7 @@ import json
 import subprocess
 import sys
 from collections.abc import AsyncIterator
+from typing import Any
 
 import aiohttp
 import grpc
@@ -15,9 +16,13 @@ from aiohttp import web
 from google.protobuf.json_format import MessageToDict
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.load.processes.cluster import LocalCluster, running_cluster
+from services.calls.caller import bearer
+from services.client import AsyncOperatorClient, AsyncRiderClient, NotAuthenticated
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
 from tests.system.server.test_connect_requests import STREAM, envelope, messages
@@ -92,6 +97,48 @@ async def test_an_app_places_and_watches_a_job_over_http(cluster: LocalCluster) 
         assert (flags, end["error"]["code"]) == (2, "deadline_exceeded")
         async with http.post("/gig.v1.JobService/GetJob", json={"jobId": "none"}) as answer:
             assert (answer.status, (await answer.json())["code"]) == (404, "not_found")
+
+
+async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its_streams(cluster: LocalCluster) -> None:
+    first, second = cluster.edges["edge-1"], await cluster.add_edge("edge-2")
+    async with (
+        AsyncOperatorClient(first.target, "olu", cluster.wallet.token("operator", "olu")) as operator,
+        aiohttp.ClientSession(f"http://127.0.0.1:{second.http_port}") as http,
+        grpc.aio.insecure_channel(second.target) as channel,
+    ):
+        link = (await operator.invite("ivy", ["courier", "client", "reviewer"])).link
+        token = (await (await http.post("/session/token", data=link)).json())["token"]
+        again = await http.post(f"http://127.0.0.1:{first.http_port}/session/token", data=link)
+        assert (again.status, "used before" in await again.text()) == (401, True)
+        metadata, jobs = bearer(token), job_rpc.JobServiceStub(channel)
+        job_id = (await jobs.PlaceJob(place_request("ivy", (5.0, 5.0)), metadata=metadata)).job.job_id
+        watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=job_id), metadata=metadata)
+        shift = courier_rpc.CourierServiceStub(channel).Connect(metadata=metadata)
+        await shift.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="ivy")))
+        await asyncio.gather(watch.read(), shift.read())
+        asked, headers = envelope(json.dumps({"jobId": job_id}).encode()), dict(metadata)
+        over_http = await http.post("/gig.v1.JobService/WatchJob", data=asked, headers=headers | STREAM)
+        feeds = [await http.get(path, headers=headers) for path in ("/live/feed", "/me/feed")]
+        assert [response.status for response in (over_http, *feeds)] == [200] * 3
+
+        await operator.sign_out("ivy")
+        for stream in (watch, shift):
+            with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
+                await read_to_the_end(stream)
+        assert messages(await over_http.read())[-1][1]["error"]["code"] == "unauthenticated"
+        for feed in feeds:
+            with pytest.raises(aiohttp.ClientPayloadError):
+                await feed.read()
+        assert "signed out" in await (await http.post("/session/token", data=token)).text()
+        # The client gives up, also if its function keeps returning the token.
+        async with AsyncRiderClient(first.target, "ivy", lambda: token) as rider:
+            with pytest.raises(NotAuthenticated, match="signed out"):
+                await rider.job(job_id)
+
+
+async def read_to_the_end(stream: Any) -> None:
+    while await stream.read() is not grpc.aio.EOF:
+        pass
 
 
 async def test_a_trace_goes_from_the_caller_through_the_edge_to_the_worker(

@@ -189,6 +189,12 @@ async def test_a_courier_reads_a_notice_and_learns_that_the_shift_has_ended(desk
     assert "$5.20" in (await bo.until(lambda message: message.HasField("notice")))[-1].notice.text
     await act(page, "End the shift")
     await confirm(page, "End the shift")
+    await page.locator("#actions").get_by_role("button", name="Invite").click()
+    await page.get_by_role("form", name="Invite").get_by_role("button", name="Invite").click()
+    await expect(page.get_by_role("img", name="QR code of the link")).to_be_visible()
+    await expect(page.get_by_role("form", name="Invite").get_by_label("Link").last).to_have_value(
+        re.compile("/me#code=")
+    )
     assert "the client called" in (await bo.until(lambda message: message.HasField("notice")))[-1].notice.text
     await expect(page.locator("#facts")).to_contain_text("offline")
     bo.cut()

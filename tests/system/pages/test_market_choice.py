@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from playwright.async_api import CDPSession, Page, expect
+from typer.testing import CliRunner
 
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from load_tests.load.processes.server import ServerProcess, running_server
+from services.cli.main import app
 from tests.support.browser import check_accessible
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online
@@ -77,3 +83,31 @@ async def test_the_workers_page_shows_the_work_in_the_chosen_market(markets: Two
     await expect(page).to_have_url(markets.address("/me?market=paris"))
     await page.get_by_role("combobox", name="Market", exact=True).select_option("lyon")
     await expect(page.locator("#hours-text")).to_contain_text("bo")
+
+
+@pytest.mark.parametrize(("role", "path"), [("courier", "/me"), ("operator", "/")])
+async def test_an_invitation_opens_its_market_once_and_the_page_tells_of_a_sign_out(
+    markets: TwoMarkets, role: str, path: str
+) -> None:
+    page, server = markets.page, markets.server
+
+    async def gig(*words: str) -> Any:
+        at = ("--target", server.target, "--market", "paris", "--token", server.wallet.token("operator", "olu"))
+        outcome = await asyncio.to_thread(CliRunner().invoke, app(), [*words, *at, "--json"])
+        assert outcome.exit_code == 0, outcome.output
+        return json.loads(outcome.stdout)
+
+    link = (await gig("invite", role, "ivy"))["link"]
+    await page.goto("about:blank")
+    await page.context.clear_cookies()
+    await page.goto(link)
+    await expect(page.locator("#who")).to_have_text("Sign out ivy")
+    await expect(page.locator("#connection")).to_have_text("live")
+    assert urlsplit(page.url).path == path
+    (device,) = await gig("devices", "ivy")
+    await gig("sign-out", "ivy", "--device", device["device_id"])
+    await expect(page.locator("#sign-in-error")).to_contain_text("Your session on this device was ended.")
+    assert not await page.context.cookies()
+    await page.goto("about:blank")
+    await page.goto(link)
+    await expect(page.locator("#sign-in-error")).to_contain_text("was used before: ask for a new one")

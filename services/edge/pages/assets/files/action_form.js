@@ -21,6 +21,28 @@ export function actionForm(action, about, closed, done) {
   return form;
 }
 
+/** Create the form that invites a courier or signs them out. It needs no reason. The arguments are those of actionForm. */
+export function accessForm(action, { courier }, closed, done) {
+  const request = { requestId: requestId(), operatorId: viewerId(), personId: courier.courierId };
+  const result = el("div", { role: "status" }), problem = el("p", { class: "error", role: "alert" });
+  const close = () => { form.remove(); closed(); };
+  const invite = async () => {
+    const { link, qrImage } = await ask("AccessService/InvitePerson", { ...request, roles: ["courier"] });
+    const text = el("input", { readonly: true, value: link, onfocus: () => text.select() });
+    result.replaceChildren(el("img", { src: qrImage, alt: "QR code of the link" }), field("Link", text, "Give it only to this courier."));
+    text.focus();
+  };
+  const signOut = async () => { await ask("AccessService/SignOut", request); close(); done(`${action.name}: done.`); };
+  const onsubmit = async (event) => {
+    event.preventDefault();
+    problem.textContent = "";
+    try { await (action.kind === "INVITE" ? invite : signOut)(); } catch (error) { problem.textContent = error.message; }
+  };
+  const form = el("form", { "aria-label": action.name, onsubmit, onkeydown: (event) => { if (event.key === "Escape") close(); } },
+    el("p", {}, action.effect), el("div", { class: "buttons" }, el("button", {}, action.name), el("button", { type: "button", onclick: close }, "Close")), problem, result);
+  return form;
+}
+
 /** An intervention that concerns one person or zone. */
 function singleCall(action, { request, finish }) {
   const submit = async () => {

@@ -1,5 +1,5 @@
 // What an operator can do to jobs, couriers, clients, accounts and zones.
-import { actionForm } from "/assets/action_form.js";
+import { accessForm, actionForm } from "/assets/action_form.js";
 import { adjustment, assignment, completion, delay, documents, fault, handover, limits, notice, pause, refund, settlement, stop } from "/assets/action_fields.js";
 import { el } from "/assets/page.js";
 
@@ -37,6 +37,8 @@ const COURIER_ACTIONS = {
   ADMIT_COURIER: { ...ADMIT_COURIER, possible: ({ admission }) => !admission },
   REPLACE_DOCUMENTS: { ...ADMIT_COURIER, name: "Replace the documents", possible: ({ admission }) => admission },
   SUSPEND_ADMISSION: { name: "Suspend the admission", method: "SuspendAdmission", possible: ({ admission }) => admission, result: "A reviewer decides. Until then, nothing changes for the courier." },
+  INVITE: { name: "Invite", form: accessForm, effect: "You get a link that signs one device in. It works once, for 3 days." },
+  SIGN_OUT: { name: "Sign out everywhere", form: accessForm, effect: "All devices and open invitations of the courier end at once. Their jobs stay with them." },
 };
 const GROUP_ACTIONS = { SEND_NOTICE: COURIER_ACTIONS.SEND_NOTICE, END_SHIFT: { name: "End the shifts" } };
 const CLIENT_ACTIONS = {
@@ -74,9 +76,9 @@ export function actionsFor(about, done) {
     const open = (event) => {
       const button = event.currentTarget, closed = () => { expand(null); button.focus(); };
       expand(button);
-      const form = actionForm({ kind, ...action, subject: action.method ? single : many }, about, closed, done);
+      const form = (action.form ?? actionForm)({ kind, ...action, subject: action.method ? single : many }, about, closed, done);
       place.replaceChildren(form);
-      form.querySelector("input, select, textarea").focus();
+      (form.querySelector("input, select, textarea") ?? form.querySelector("button")).focus();
     };
     return el("button", { type: "button", "aria-expanded": "false", onclick: open }, action.name);
   });

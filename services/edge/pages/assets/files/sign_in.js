@@ -11,6 +11,10 @@ const isViewer = (found) => found.role === viewer.role && found.person_id === vi
 /** The id of the signed-in person; empty for an anonymous viewer. */
 export const viewerId = () => viewer.person_id;
 
+const whySignedOut = (found) => (found.signed_out
+  ? gettext("Your session on this device was ended. Sign in again, or ask an operator for a new invitation.")
+  : gettext("You are signed out: your token has expired, or you signed out in another tab."));
+
 /** Load the page again, without anything that the previous viewer saw or typed. The sign-in dialog then shows the notice. */
 function startAgain(notice) {
   for (const form of document.forms) form.reset(); // some browsers keep typed text when a page loads again
@@ -23,7 +27,7 @@ function currentViewer() {
   const read = async () => readResponse(await fetch("/session"));
   const renewed = async () => {
     const found = await read();
-    if (!found.sign_in_url || (found.role && (found.expires_in_s ?? Infinity) > RENEW_S)) return found;
+    if (!found.sign_in_url || found.signed_out || (found.role && (found.expires_in_s ?? Infinity) > RENEW_S)) return found;
     if ((await fetch("/session/renew", { method: "POST" })).ok) return read();
     if (viewer.role && !found.role) throw new Error("the provider does not respond");
     return found;
@@ -46,7 +50,7 @@ function checkViewer() {
     let found;
     try { found = await currentViewer(); } catch { return false; } // the next check tries again
     if (!isViewer(found)) {
-      startAgain(found.role ? "" : gettext("You are signed out: your token has expired, or you signed out in another tab."));
+      startAgain(found.role ? "" : whySignedOut(found));
       return false;
     }
     const isNew = found.expires_s !== viewer.expires_s;
@@ -104,5 +108,6 @@ export async function session(changed) {
   while (!found) {
     try { found = await currentViewer(); } catch { await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); }); }
   }
+  if (found.signed_out) { errorLine.textContent = whySignedOut(found); if (!dialog.open) dialog.showModal(); }
   use(found);
 }
