@@ -6,6 +6,7 @@ import json
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated
+from urllib.parse import urlsplit
 
 import segno
 import typer
@@ -51,6 +52,8 @@ def invite(
     if qr is None:
         image.terminal(compact=True)
     print(f"{invited.link}\nThe link works once, until {invited.invitation.expire_time.ToDatetime():%F %R} UTC.")
+    if urlsplit(invited.link).hostname in ("127.0.0.1", "localhost", "::1"):
+        print("It opens only on the server's machine. For other devices, start the server with --public-url.")
 
 
 @options.with_server()
@@ -65,7 +68,11 @@ def devices(
 ) -> None:
     """List a person's devices and open invitations."""
     with RunningServer(target, token, tls_ca, settings).client("operator", operator) as client:
-        _print(client.devices(person_id), as_json)
+        found = client.devices(person_id)
+    if found or as_json:
+        _print(found, as_json)
+    else:
+        print(f"{person_id} has no invitation, no invited device, and no recent call with a JWT.")
 
 
 @options.with_server()
@@ -84,10 +91,16 @@ def sign_out(
         fail("--device: name a device, or leave the option out to sign the person out everywhere", USAGE)
     with RunningServer(target, token, tls_ca, settings).client("operator", operator) as client:
         ended = client.sign_out(person_id, device or "")
-    if not as_json:
-        print(f"Signed out {person_id} {f'on {device}' if device else 'everywhere'}. Known devices: {len(ended)}.")
     if ended or as_json:
         _print(ended, as_json)
+    if as_json:
+        return
+    if device and not ended:
+        print(
+            f"{person_id} has no known device {device}: see `gig devices`. A JWT with this sid or jti is now refused."
+        )
+    else:
+        print(f"Signed out {person_id} {f'on {device}' if device else 'everywhere'}.")
 
 
 def _print(found: list[pb.Device], as_json: bool) -> None:

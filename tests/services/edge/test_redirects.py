@@ -63,7 +63,12 @@ async def test_a_session_with_a_large_token_is_renewed_and_ended(http, idp) -> N
     await http.post("/session/renew")
     assert await role(http) == "courier"
     assert (await (await http.delete("/session")).json())["sign_out_url"].startswith(f"{idp.issuer}end_session?")
-    assert len(http.cookie_jar) == 0
+    assert [cookie.key for cookie in http.cookie_jar] == ["gig-signed-out"]
+    # Markets refuse the old sign-in, so the provider must make a new one, but only once.
+    for prompt in ("login", None):
+        started = await http.get("/session/start", allow_redirects=False)
+        assert URL(started.headers["Location"]).query.get("prompt") == prompt
+        await signed_in(http, idp)
 
 
 async def test_a_sign_in_returns_only_to_a_page_of_this_server(http, idp) -> None:
