@@ -50,7 +50,7 @@ def devices_of(state: MarketState, person_id: str, wall_us: int) -> list[access_
 def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:
     """Return whether the market refuses the token of a device, on which the person signed in at ``signed_in_us``.
 
-    ``is_stated``: the token states that time. Only then can a later sign-in be told from the renewal of a token.
+    ``is_stated``: the token states that time. Otherwise the renewal of a token looks like a later sign-in.
     """
     access = state.access
     if is_invited(state, device_id):
