@@ -17,6 +17,7 @@ UNITS = {
     "tests/system/server/": 130,
     "tests/system/cluster/test_ray.py": 90,
     "tests/system/clients/": 50,
+    "tests/system/provider/": 40,
     "tests/system/cluster/test_demonstration.py": 55,
     "tests/system/server/test_life.py": 40,
     "tests/system/test_fuzz.py": 40,

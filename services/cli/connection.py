@@ -101,6 +101,12 @@ class RunningServer:
     authorities: Path | None
     settings: Settings
 
+    def author(self, person_id: str, option: str = "--operator") -> str:
+        """Return the id from the option that names who makes a change. It may be empty only if a token names them."""
+        if not person_id and not self.token:
+            fail(f"{option} is required: give your id, or set --token", USAGE)
+        return person_id
+
     @contextmanager
     def client(self, role: str, person_id: str) -> Iterator[OperatorClient]:
         """Yield a client of the server. A failed call ends the command."""

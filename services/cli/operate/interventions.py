@@ -55,7 +55,7 @@ MAX_IDS = 500
 YEAR_MINUTES = 366 * 24 * 60
 
 Reason = Annotated[str, typer.Option(help="Why. The people concerned can read it.")]
-Operator = Annotated[str, typer.Option(help="Your id as an operator.")]
+Operator = Annotated[str, typer.Option(help="Your id as an operator. Required without --token.", show_default=False)]
 Preview = Annotated[bool, typer.Option("--preview", help="Change nothing, and show what would happen.")]
 JobIds = Annotated[list[str] | None, typer.Argument(metavar="JOB", help="Ids of jobs.", show_default=False)]
 CourierIds = Annotated[list[str] | None, typer.Argument(metavar="COURIER", help="Ids of couriers.", show_default=False)]
@@ -142,8 +142,8 @@ class Batch:
 def _jobs(
     settings: Settings,
     reason: Reason,
-    operator: Operator,
     job_ids: JobIds = None,
+    operator: Operator = "",
     state: State = None,
     of_courier: OfCourier = "",
     zone: Zone = "",
@@ -168,14 +168,15 @@ def _jobs(
     if bool(job_ids) == selects:
         fail("name jobs by id, or select them with --state, --of-courier, --zone, --text or --older-than", USAGE)
     items: dict[str, Any] = {"selection": selection} if selects else {"job_ids": job_ids}
-    return Batch(RunningServer(target, token, tls_ca, settings), operator, reason, preview, as_json, [items])
+    server = RunningServer(target, token, tls_ca, settings)
+    return Batch(server, server.author(operator), reason, preview, as_json, [items])
 
 
 def _couriers(
     settings: Settings,
     reason: Reason,
-    operator: Operator,
     courier_ids: CourierIds = None,
+    operator: Operator = "",
     state: CourierState = None,
     zone: CourierZone = "",
     lost_contact: finding.LostContact = False,
@@ -191,6 +192,7 @@ def _couriers(
     if bool(courier_ids) == bool(wanted.ListFields()):
         fail("name couriers by id, or select them with --state, --zone or --lost-contact", USAGE)
     server = RunningServer(target, token, tls_ca, settings)
+    operator = server.author(operator)
     if not courier_ids:
         with server.client("operator", operator) as client:
             courier_ids = list(dict.fromkeys(listed.courier.courier_id for listed in client.find_couriers(wanted)))
@@ -201,13 +203,14 @@ def _couriers(
 def _desk(
     settings: Settings,
     reason: Reason,
-    operator: Operator,
+    operator: Operator = "",
     target: Target = ADDRESS,
     token: Token = None,
     tls_ca: options.TlsCa = None,
 ) -> Desk:
     """Return the operator of a single intervention."""
-    return Desk(RunningServer(target, token, tls_ca, settings), operator, reason)
+    server = RunningServer(target, token, tls_ca, settings)
+    return Desk(server, server.author(operator), reason)
 
 
 def _with(name: str, make: Callable[..., Batch | Desk]) -> Callable[[Callable[..., None]], Callable[..., None]]:

@@ -20,6 +20,7 @@ from dispatcher.policy.document import difference, markdown, parameters
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
 from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.operate.interventions import Operator
 from services.cli.output import print_table
 from services.runtime.settings import Settings
 
@@ -94,8 +95,8 @@ def diff(
 @options.with_server()
 def publish(
     name: Annotated[str, typer.Argument(help="Name of a preset, or a TOML file.")],
-    operator: Annotated[str, typer.Option(help="Id of the operator who publishes it.")],
     settings: Settings,
+    operator: Operator = "",
     target: Target = ADDRESS,
     token: Token = None,
     tls_ca: options.TlsCa = None,
@@ -111,7 +112,7 @@ def publish(
     names no time zone keeps the market's.
     """
     server = RunningServer(target, token, tls_ca, settings)
-    new = _policy(name, server)
+    operator, new = server.author(operator), _policy(name, server)
     with server.client("operator", operator) as client:
         old, effective = client.policy().policy, None
         new.time_zone = time_zone or new.time_zone or old.time_zone

@@ -24,7 +24,9 @@ from services.runtime.settings import Settings
 
 review_app = typer.Typer(help="List, open, claim and decide reviews.", no_args_is_help=True)
 
-Reviewer = Annotated[str, typer.Option("--reviewer", "--operator", help="Your id as a reviewer or an operator.")]
+Reviewer = Annotated[
+    str, typer.Option("--reviewer", "--operator", help="Your id. Required without --token.", show_default=False)
+]
 Reader = Annotated[
     str,
     typer.Option(
@@ -81,8 +83,9 @@ def list_reviews(
         table.add_row(review.review_id, kind, review.subject_id, due, _state(review), review.statement)
     print_table(table)
     if any(holds_money(review) and not review.outcome for review in reviews):
-        typer.echo("To decide about money, first run: gig review claim REVIEW --reviewer YOU")
-        _print_money_commands("REVIEW", "YOU")
+        you = "" if token else "YOU"
+        typer.echo(f"To decide about money, first run: gig review claim REVIEW{_as_option(you)}")
+        _print_money_commands("REVIEW", you)
 
 
 @review_app.command("open")
@@ -98,15 +101,16 @@ def open_review(desk: Desk, person: PersonId) -> None:
 @options.with_server()
 def claim(
     settings: Settings,
-    reviewer: Reviewer,
     review_id: AnyReviewId = "",
+    reviewer: Reviewer = "",
     target: Target = ADDRESS,
     token: Token = None,
     tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """Claim a review, and show the statement and the decision that it is about. --json shows all evidence."""
-    with RunningServer(target, token, tls_ca, settings).client("reviewer", reviewer) as client:
+    server = RunningServer(target, token, tls_ca, settings)
+    with server.client("reviewer", server.author(reviewer, "--reviewer")) as client:
         time_zone, currency = client.time_zone(), client.policy().policy.currency_code
         claimed = client.claim_review(review_id)
     if as_json:
@@ -127,9 +131,9 @@ def claim(
 def decide(
     settings: Settings,
     review_id: ReviewId,
-    reviewer: Reviewer,
     outcome: Outcome,
     reason: Response,
+    reviewer: Reviewer = "",
     level: Level = "",
     compensation: Compensation = "",
     target: Target = ADDRESS,
@@ -140,7 +144,8 @@ def decide(
     """Decide a review that you have claimed. Some reviews need the opinions of several reviewers."""
     found = finding.value_of(pb.ReviewOutcome, "--outcome", outcome)
     standing = finding.value_of(policy_pb.StandingLevel, "--level", level)
-    with RunningServer(target, token, tls_ca, settings).client("reviewer", reviewer) as client:
+    server = RunningServer(target, token, tls_ca, settings)
+    with server.client("reviewer", server.author(reviewer, "--reviewer")) as client:
         currency = client.policy().policy.currency_code
         amount = interventions.minor_units("--compensation", compensation, currency) if compensation else 0
         review = client.decide_review(review_id, found, reason, level=standing, compensation_minor_units=amount)
@@ -161,8 +166,12 @@ def _kind(review: pb.Review, currency: str) -> str:
 
 def _print_money_commands(review_id: str, reviewer: str) -> None:
     for action, outcome in (("Release", "overturned"), ("Refuse", "upheld")):
-        options = f"--reviewer {reviewer} --outcome {outcome} --reason TEXT"
-        typer.echo(f"{action} the money: gig review decide {review_id} {options}")
+        options = f"{_as_option(reviewer)} --outcome {outcome} --reason TEXT"
+        typer.echo(f"{action} the money: gig review decide {review_id}{options}")
+
+
+def _as_option(reviewer: str) -> str:
+    return f" --reviewer {reviewer}" if reviewer else ""
 
 
 def _state(review: pb.Review) -> str:

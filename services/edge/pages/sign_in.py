@@ -191,12 +191,13 @@ def check_role(request: web.Request, roles: Collection[str]) -> None:
 
 
 def _session_response(request: web.Request, viewer: Caller | None) -> web.Response:
-    """Return the role and the id of the viewer as JSON. Both are empty for an anonymous viewer.
+    """Return the viewer's first role, all roles and id as JSON. They are empty for an anonymous viewer.
 
     With an identity provider, it also says where to sign in and out, and when the token expires.
     """
     content: dict[str, object] = {
         "role": viewer.role if viewer else "",
+        "roles": viewer.roles if viewer else (),
         "person_id": viewer.person_id if viewer else "",
     }
     if (redirects := request.app.get(REDIRECTS)) is not None:

@@ -3,6 +3,8 @@ import { generateKeyPairSync } from "node:crypto";
 import Provider from "oidc-provider";
 
 const [port, pages, kid] = process.argv.slice(2);
+// The first person's tokens have more than 12 KB.
+const ROLES = { "auth0|5f7c": ["large".repeat(1800), "operator", "courier"], bo: ["courier"], guest: [] };
 const key = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" });
 const provider = new Provider(`http://localhost:${port}`, {
   clients: [{
@@ -15,7 +17,6 @@ const provider = new Provider(`http://localhost:${port}`, {
   conformIdTokenClaims: false,
   issueRefreshToken: () => true,
   rotateRefreshToken: true,
-  ttl: { IdToken: 140 }, // so short that the pages renew it at once
-  findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, realm_access: { roles: sub === "guest" ? [] : ["other", "courier"] } }) }),
+  findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, realm_access: { roles: ROLES[sub] } }) }),
 });
 provider.listen(port, "127.0.0.1", () => console.log("ready"));

@@ -111,6 +111,12 @@ async def test_with_several_markets_a_command_names_one(postgres) -> None:
             assert json.loads(shown.stdout)["name"] == name
 
 
+async def test_a_token_says_who_publishes(server) -> None:
+    command = ("publish", "plain", "--dry-run", *at(server))
+    assert "--operator is required" in (await run(*command)).stderr
+    assert (await run(*command, "--token", server.wallet.token("operator", "olu"))).exit_code == 0
+
+
 async def test_a_command_that_fails_prints_one_line(server, tmp_path) -> None:
     nobody = await run("show", "--target", "localhost:1")
     assert nobody.exit_code == 1

@@ -5,9 +5,9 @@ import * as charts from "/assets/charts.js";
 import * as decision from "/assets/decision.js";
 import { drawForecast, showForecast } from "/assets/forecast/panel.js";
 import { map } from "/assets/map.js";
-import { offerMarkets, onMarketChange } from "/assets/markets.js";
+import { offerMarkets, onMarketChange, readIfAllowed } from "/assets/markets.js";
 import { market, money } from "/assets/money.js";
-import { $, ask, clockTime, el, feed, figures, inMarket, measured, moment, number, readResponse, share, span, table, themeButton, useTimeZone, words } from "/assets/page.js";
+import { $, ask, clockTime, el, feed, figures, inMarket, measured, moment, number, readResponse, share, showNoAccess, span, table, themeButton, useTimeZone, words } from "/assets/page.js";
 import { session } from "/assets/sign_in.js";
 import { inPast, leavePast, notePresent, offerTimeTravel } from "/assets/past.js";
 import { closeZoneEditor, offerZoneEditor } from "/assets/zones/editor.js";
@@ -160,12 +160,11 @@ async function show(next) {
   draw();
 }
 
-/** Load the texts of the measures, the streets, and the zones if they have changed. After an error, the next picture tries again. */
+/** Load the streets, and the zones if they have changed. After an error, the next picture tries again. */
 async function loadReference(newZones) {
   if (loading) return;
   loading = true;
   try {
-    if (!catalogue.size) for (const row of await readResponse(await fetch("/live/catalogue"))) catalogue.set(row.slug, row);
     const path = inMarket("/live/zones"), wanted = `${path} ${newZones}`;
     if (zones !== wanted) { map.setZones(await readResponse(await fetch(path))); zones = wanted; }
     if (streets !== inMarket("/live/map")) { map.setStreets(await readResponse(await fetch(inMarket("/live/map")))); streets = inMarket("/live/map"); }
@@ -223,7 +222,16 @@ await session(async (who) => {
   $("decision-kind").hidden = !all;
   offerZoneEditor(who);
   offerTimeTravel(who, show);
-  if (!await offerMarkets()) return;
+  // A viewer who may read the texts of the measures may also read the feed.
+  const measures = await readIfAllowed("/live/catalogue");
+  if (who !== viewer) return; // somebody has signed in meanwhile
+  if (!measures) {
+    showNoAccess(who.role ? "This page is for operators, reviewers and researchers. Choose “For workers” to see your own work." : "Sign in to see this market.");
+    return;
+  }
+  showNoAccess("");
+  for (const row of measures) catalogue.set(row.slug, row);
+  if (!await offerMarkets(who)) return;
   follow();
   offerDesk();
 });

@@ -1,12 +1,12 @@
 // The market that a page shows. The address of the page names it, for example /?market=paris.
 import { gettext } from "/assets/language.js";
-import { $, MARKET, RETRY_MS, el, marketInAddress, readResponse } from "/assets/page.js";
+import { $, MARKET, RETRY_MS, el, marketInAddress, readResponse, showNoAccess } from "/assets/page.js";
 
-/** Return the ids of all markets; none if the viewer may not see them. Tries again while the server is busy. */
-async function marketIds() {
+/** Return the JSON at a path, or null if the viewer may not see it. Tries again while the server is busy. */
+export async function readIfAllowed(path) {
   for (;;) {
-    try { return await readResponse(await fetch("/live/markets")); }
-    catch (problem) { if ([401, 403].includes(problem.status)) return []; }
+    try { return await readResponse(await fetch(path)); }
+    catch (problem) { if ([401, 403].includes(problem.status)) return null; }
     await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); });
   }
 }
@@ -20,10 +20,14 @@ function choose(market) {
   for (const link of document.querySelectorAll("header nav a")) link.search = address.search;
 }
 
-/** Offer the markets if there are several. Return false if the address names an unknown one: the viewer then chooses. */
-export async function offerMarkets() {
-  const ids = await marketIds(), select = $("market"), named = marketInAddress();
-  if (!ids.length) return true;
+/** Offer the markets if there are several. Return false if the viewer has none, or must choose one because the address names another. */
+export async function offerMarkets(viewer) {
+  const ids = await readIfAllowed("/live/markets"), select = $("market"), named = marketInAddress();
+  if (!ids && viewer.role) {
+    showNoAccess(gettext("You are signed in, but your account is valid in no market of this server. Ask an operator to add your market to it."));
+    return false;
+  }
+  if (!ids?.length) return true;
   const exists = !named || ids.includes(named);
   select.replaceChildren(...ids.map((id) => el("option", { value: id }, id)));
   if (exists) {

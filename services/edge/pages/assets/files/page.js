@@ -162,6 +162,13 @@ export function field(label, control, hint = "") {
 /** Create a select with [value, text] options. */
 export const choice = (attributes, options) => el("select", attributes, ...options.map(([value, text]) => el("option", { value }, text)));
 
+/** Show a sentence in place of the page's content, which the viewer may not see. An empty one shows the content. */
+export function showNoAccess(sentence) {
+  $("no-access").textContent = sentence;
+  $("no-access").hidden = !sentence;
+  $("main").hidden = document.querySelector("header .facts").hidden = Boolean(sentence);
+}
+
 export function themeButton(changed) {
   const order = ["", "light", "dark"], names = { "": gettext("Theme: system"), light: gettext("Theme: light"), dark: gettext("Theme: dark") };
   const root = document.documentElement, button = $("theme");
@@ -191,10 +198,14 @@ let checkViewer = async () => false;
 /** Run ``check()`` when the server may have refused the viewer's token. It resolves to true if there is a new one. */
 export const onRefusal = (check) => { checkViewer = check; };
 
+let role = "";
+
+/** Make all calls in one of the viewer's roles. With an empty name, the server chooses the role. */
+export const actAs = (name) => { role = name; };
+
 export async function ask(method, request) {
-  const send = () => fetch(inMarket(`/api/${method}`), {
-    method: "POST", headers: { "Content-Type": "application/json", "Accept-Language": language }, body: JSON.stringify(request),
-  });
+  const headers = { "Content-Type": "application/json", "Accept-Language": language, "gig-role": role };
+  const send = () => fetch(inMarket(`/api/${method}`), { method: "POST", headers, body: JSON.stringify(request) });
   const response = await send();
   return readResponse(response.status === 401 && await checkViewer() ? await send() : response);
 }

@@ -22,6 +22,14 @@ function startAgain(notice) {
   location.reload();
 }
 
+let lastTurn = Promise.resolve();
+
+/** Change the session one step at a time: a refresh token may work only once, and a renewal must not undo a sign-out. */
+function inTurn(work) {
+  if (navigator.locks) return navigator.locks.request("session", work);
+  return lastTurn = lastTurn.then(work, work); // without HTTPS, tabs share no locks
+}
+
 /** Return the viewer. A provider's token that ends soon is renewed first. Throws if the viewer is not known now. */
 function currentViewer() {
   const read = async () => readResponse(await fetch("/session"));
@@ -32,8 +40,7 @@ function currentViewer() {
     if (viewer.role && !found.role) throw new Error("the provider does not respond");
     return found;
   };
-  // A refresh token may work only once, so tabs take turns.
-  return navigator.locks ? navigator.locks.request("session", renewed) : renewed();
+  return inTurn(renewed);
 }
 
 let checking = null, timer;
@@ -62,7 +69,7 @@ function checkViewer() {
 }
 
 async function signOut() {
-  const found = await readResponse(await fetch("/session", { method: "DELETE" }));
+  const found = await readResponse(await inTurn(() => fetch("/session", { method: "DELETE" })));
   viewer = found;
   if (found.sign_out_url) location.assign(found.sign_out_url);
   else startAgain("");

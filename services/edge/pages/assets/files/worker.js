@@ -4,7 +4,7 @@ import * as decision from "/assets/decision.js";
 import { gettext, translatedName } from "/assets/language.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/money.js";
-import { $, ask, clockTime, el, feed, figures, inMarket, localDate, measured, requestId, seconds, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
+import { $, actAs, ask, clockTime, el, feed, figures, inMarket, localDate, measured, requestId, seconds, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
 import { session } from "/assets/sign_in.js";
 
 const PAGE = 20;
@@ -211,6 +211,8 @@ await session(async (viewer) => {
   $("worker-name").textContent = me;
   $("welcome").hidden = Boolean(me);
   $("mine").hidden = !me;
-  $("waiting").hidden = viewer.role !== "courier";
-  if (await offerMarkets()) follow();
+  $("waiting").hidden = !viewer.roles.includes("courier");
+  // Staff who also work or order see this page as other couriers and clients do.
+  actAs(["courier", "client"].find((role) => viewer.roles.includes(role)) ?? "");
+  if (await offerMarkets(viewer)) follow();
 });
