@@ -356,8 +356,8 @@ class Settings(BaseSettings):
     )
     oidc_scopes: Annotated[tuple[str, ...], BeforeValidator(_split_names)] = Field(
         (),
-        description="Scopes that the web pages ask for besides openid. Without it, profile, offline_access and the "
-        "value of role_claim, where the provider offers them.",
+        description="Scopes that the web pages ask for besides openid. Without it, profile, offline_access, markets "
+        "and the value of role_claim, where the provider offers them.",
     )
     role_claim: str = Field(
         "role", min_length=1, description="Claim with a person's roles: its name, or a path such as realm_access.roles."

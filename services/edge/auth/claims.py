@@ -38,11 +38,13 @@ def id_of_subject(subject: str) -> str:
 def roles_at(claims: Mapping[str, Any], path: str) -> tuple[str, ...]:
     """Return the known roles in the claim at a path, by precedence.
 
-    The claim is a string of names that spaces separate, a list of names, or an object with the names as its keys. A
-    name may begin with a slash, as the path of a group does.
+    The claim is a string of names that spaces separate, a list of names, or an object with the names as its keys,
+    where the value false denies a role. A name may begin with a slash, as the path of a group does.
     """
     value = _claim_at(claims, path)
-    names = value.split() if isinstance(value, str) else value if isinstance(value, list | dict) else ()
+    if isinstance(value, dict):
+        value = [name for name, granted in value.items() if granted is not False]
+    names = value.split() if isinstance(value, str) else value if isinstance(value, list) else ()
     return by_precedence({name.removeprefix("/") for name in names if isinstance(name, str)})
 
 

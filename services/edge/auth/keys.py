@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
 import time
@@ -12,7 +13,7 @@ from typing import Any
 
 import jwt
 from cryptography.exceptions import InternalError, UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePublicKey
+from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
@@ -22,9 +23,15 @@ log = logging.getLogger(__name__)
 # Seconds between two checks for changes of the file.
 CHECK_EVERY_S = 1.0
 SHORTEST_RSA_BITS = 2048
-SUPPORTED_KEYS = f"tokens are signed by RS256 or PS256 ({SHORTEST_RSA_BITS} bits or more), ES256 or EdDSA (Ed25519)"
+SUPPORTED_KEYS = f"tokens are signed with RSA ({SHORTEST_RSA_BITS} bits or more), P-256, P-384, P-521 or Ed25519"
+RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
+ALGORITHMS_OF_CURVE = {"secp256r1": ("ES256",), "secp384r1": ("ES384",), "secp521r1": ("ES512",)}
 # Errors that the library raises for bytes that are not a key. A damaged key may raise InternalError.
 UNREADABLE = (ValueError, TypeError, UnsupportedAlgorithm, InternalError)
+
+# RFC 9864 gives EdDSA with this curve a second name, which only newer versions of PyJWT may know.
+with contextlib.suppress(ValueError):
+    jwt.register_algorithm("Ed25519", jwt.get_algorithm_by_name("EdDSA"))
 
 
 class KeysError(ValueError):
@@ -146,7 +153,7 @@ def _from_jwk(jwk: dict[str, Any]) -> VerifyingKey:
 def _algorithms(key: object) -> tuple[str, ...]:
     """Return the signature algorithms that suit a public key; none for an unsupported or weak key."""
     if isinstance(key, RSAPublicKey) and key.key_size >= SHORTEST_RSA_BITS:
-        return "RS256", "PS256"
-    if isinstance(key, EllipticCurvePublicKey) and isinstance(key.curve, SECP256R1):
-        return ("ES256",)
-    return ("EdDSA",) if isinstance(key, Ed25519PublicKey) else ()
+        return RSA_ALGORITHMS
+    if isinstance(key, EllipticCurvePublicKey):
+        return ALGORITHMS_OF_CURVE.get(key.curve.name, ())
+    return ("EdDSA", "Ed25519") if isinstance(key, Ed25519PublicKey) else ()

@@ -158,6 +158,8 @@ def _verified(token: str, signer: _Signer) -> dict[str, Any]:
             raise _invalid(f"its issuer (iss) is not {signer.issuer!r}") from error
         except jwt.MissingRequiredClaimError as error:
             raise _invalid(f"it lacks the claim {error.claim!r}") from error
+        except jwt.InvalidAlgorithmError as error:
+            raise _invalid(f"its algorithm (alg) is not {' or '.join(signer.key.algorithms)}") from error
         except jwt.InvalidSignatureError as error:
             raise _invalid("its signature does not match the key") from error
 

@@ -78,7 +78,8 @@ class Redirects:
         except MarketUnavailable as error:
             return _failure(request, page, error)
         offered = discovery.scopes_supported or ()
-        usual = (scope for scope in ("profile", "offline_access", self._provider.role_claim) if scope in offered)
+        useful = ("profile", "offline_access", self._provider.role_claim, "markets")
+        usual = (scope for scope in useful if scope in offered)
         query = {
             "response_type": "code",
             "client_id": self._provider.client_id,

@@ -12,7 +12,7 @@ from typing import Any
 
 import jwt
 import pytest
-from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -27,7 +27,7 @@ from services.edge.auth.provider import FETCH_BURST
 from services.edge.auth.tokens import Tokens
 from services.edge.edge import token_verifier
 from services.runtime.settings import SettingsError, resolve
-from tests.support.provider import ALGORITHMS, FakeProvider, fake_provider, public_jwk
+from tests.support.provider import ALGORITHMS, FakeProvider, fake_provider, private_key, public_jwk
 
 DAY_S = 86_400
 
@@ -53,6 +53,21 @@ async def test_a_providers_token_names_a_person_with_roles_a_device_and_a_time(i
     assert (caller.device_id, caller.signed_in_s) == ("phone", 5)
     with pytest.raises(NoCaller, match=r"realm_access\.roles"):
         await tokens.caller(idp.token(algorithm, role="operator"))
+
+
+@pytest.mark.parametrize(
+    ("algorithm", "key"),
+    [
+        ("RS512", private_key("RS256")),
+        ("ES384", ec.generate_private_key(ec.SECP384R1())),
+        ("ES512", ec.generate_private_key(ec.SECP521R1())),
+        ("Ed25519", private_key("EdDSA")),
+    ],
+)
+async def test_a_provider_may_sign_with_a_longer_hash_or_a_newer_name(idp, tokens, algorithm, key) -> None:
+    idp.keys = [jwt.get_algorithm_by_name(algorithm).to_jwk(key.public_key(), as_dict=True) | {"alg": algorithm}]
+    claims = jwt.decode(idp.token(), options={"verify_signature": False})
+    assert (await tokens.caller(jwt.encode(claims, key, algorithm))).person_id == "ann"
 
 
 async def test_a_key_checks_only_the_algorithm_that_it_names(idp, tokens) -> None:
@@ -192,7 +207,12 @@ def test_the_ids_of_subjects_never_change() -> None:
     ]
 
 
-FORMS = (" ".join, list, lambda names: [f"/{name}" for name in names], lambda names: dict.fromkeys(names, 1))
+FORMS = (
+    " ".join,
+    list,
+    lambda names: [f"/{name}" for name in names],
+    lambda names: {role: role in names for role in ROLES},
+)
 
 
 @given(
