@@ -85,6 +85,12 @@ class Devices:
         if is_signed_out:
             raise signed_out()
 
+    async def check_everywhere(self, caller: Caller) -> None:
+        """Raise NoCaller if any of the caller's markets says now that they are signed out."""
+        for market_id in self._markets_of(caller):
+            self._checked.pop((market_id, caller), None)
+            await self.check(market_id, caller)
+
     async def sign_out(self, caller: Caller) -> None:
         """Sign out the caller's device in all of their markets."""
         for market_id in self._markets_of(caller):

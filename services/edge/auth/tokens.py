@@ -87,11 +87,17 @@ class Tokens:
             self._cache.move_to_end(token)
             return cached
         signer = await self._signer_of(token)
-        caller = _caller(token, _verified(token, signer), signer.role_claims, self._longest_s)
+        claims = _verified(token, signer)
+        caller = _caller(token, claims, signer.role_claims, _expiry(claims, self._longest_s))
         self._cache[token] = caller
         if len(self._cache) > MAX_CACHED:
             self._cache.popitem(last=False)
         return caller
+
+    async def former_caller(self, token: str) -> Caller:
+        """Return whom a token has named, also after its end. This caller has expired. Raises as ``caller`` does."""
+        signer = await self._signer_of(token)
+        return _caller(token, _verified(token, signer), signer.role_claims, 0.0)
 
     async def claims(self, token: str) -> dict[str, Any]:
         """Return the claims of a token with a valid signature, issuer and audience. Raises as ``caller`` does."""
@@ -164,9 +170,8 @@ def _verified(token: str, signer: _Signer) -> dict[str, Any]:
             raise _invalid("its signature does not match the key") from error
 
 
-def _caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ...], longest_s: float) -> Caller:
+def _caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ...], expires_s: float) -> Caller:
     """Return the caller that the claims name. Raises NoCaller, whose message names the invalid claim."""
-    expires_s = _expiry(claims, longest_s)
     subject = claims.get("sub")
     if subject is None:
         raise _invalid("it lacks the claim 'sub'")

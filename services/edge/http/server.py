@@ -169,7 +169,7 @@ class HttpServer:
             app[sign_in.REDIRECTS] = redirects
             app.router.add_get(START, redirects.start)
             app.router.add_get(CALLBACK, redirects.callback)
-            app.router.add_post("/session/renew", redirects.renew)
+            app.router.add_post("/session/renew", sign_in.renew)
         app.on_response_prepare.append(sign_in.store_renewed_token)
         _check_pages(app)
         allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json", "session/token"})

@@ -20,7 +20,6 @@ from yarl import URL
 
 from dispatcher.core.errors import MarketUnavailable, NoCaller
 from dispatcher.explain.languages import N_, preferred_code
-from services.calls.caller import Caller
 from services.edge.auth.provider import Discovery, Provider, ProviderError, request_json, unavailable
 from services.edge.auth.tokens import Tokens
 from services.edge.http.requests import own_origin
@@ -121,7 +120,7 @@ class Redirects:
         return response
 
     async def renew(self, request: web.Request) -> web.Response:
-        """Serve POST /session/renew: get new tokens if the browser has a refresh token. Raises MarketUnavailable."""
+        """Get new tokens if the browser has a refresh token. Raises MarketUnavailable."""
         response = web.Response(status=204)
         if refresh_token := cookies.REFRESH_TOKEN.read(request):
             try:
@@ -173,9 +172,9 @@ class Redirects:
 
     async def _keep(self, request: web.Request, response: web.Response, granted: dict[str, str]) -> None:
         """Store the access token if it is for this server, or else the ID token. Raises as Tokens.caller does."""
-        token, caller = await self._usable(granted)
-        cookies.TOKEN.write(request, response, token, caller.seconds_left())
         longest_s = seconds_of(self._settings.token_max_lifetime)
+        # A renewal needs the last token, also if it has expired.
+        cookies.TOKEN.write(request, response, await self._usable(granted), longest_s)
         if "refresh_token" in granted:
             cookies.REFRESH_TOKEN.write(request, response, granted["refresh_token"], longest_s)
         if "id_token" in granted:
@@ -183,13 +182,12 @@ class Redirects:
             hint = granted["id_token"] if len(granted["id_token"]) <= cookies.PART_LENGTH else "-"
             cookies.ID_TOKEN.write(request, response, hint, longest_s)
 
-    async def _usable(self, granted: dict[str, str]) -> tuple[str, Caller]:
-        access_token = granted.get("access_token", "")
+    async def _usable(self, granted: dict[str, str]) -> str:
         try:
-            return access_token, await self._tokens.caller(access_token)
+            await self._tokens.caller(token := granted.get("access_token", ""))
         except NoCaller:
-            id_token = granted.get("id_token", "")
-            return id_token, await self._tokens.caller(id_token)
+            await self._tokens.caller(token := granted.get("id_token", ""))
+        return token
 
 
 def _hash(text: str) -> str:

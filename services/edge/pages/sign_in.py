@@ -257,6 +257,22 @@ async def sign_in(request: web.Request) -> web.Response:
     return response
 
 
+async def renew(request: web.Request) -> web.Response:
+    """Get new tokens from the provider, unless a market has signed out the last one. Raises MarketUnavailable.
+
+    Many providers date a renewed token like a new sign-in, so a market would accept it.
+    """
+    if cookies.REFRESH_TOKEN.read(request):
+        try:
+            former = await request.app[ADMISSION].tokens.former_caller(cookies.TOKEN.read(request))
+            await _devices(request).check_everywhere(former)
+        except NoCaller:
+            response = web.Response(status=204)
+            cookies.clear(request, response)
+            return response
+    return await request.app[REDIRECTS].renew(request)
+
+
 async def issue_token(request: web.Request) -> web.Response:
     """Return a new token for an app. The body is an invitation's link or code, or the app's token. Raises NoCaller."""
     text = (await body_of(request, LONGEST_TOKEN)).decode("utf-8", "replace").strip().rpartition("#code=")[2]

@@ -99,12 +99,22 @@ async def test_people_sign_in_and_out_across_an_outage_and_a_new_key(folder: Pat
             await expect(page.locator("#worker-name")).to_have_text(name, timeout=PATIENCE)
             await page.locator("#waiting").wait_for()
             async with page.expect_response(f"{pages}/session/renew") as renewal:
-                await page.context.add_cookies([{"name": "gig-token", "value": "expired", "url": pages}])
+                # The server responds as it does when the token has expired.
+                expired = {"role": "", "sign_in_url": "/session/start"}
+                await page.route(f"{pages}/session", lambda route: route.fulfill(json=expired), times=1)
+                await page.route(f"{pages}/api/**", lambda route: route.fulfill(status=401), times=1)
             assert (await renewal.value).ok
             await page.wait_for_event("response", lambda response: "/api/" in response.url and response.ok)
 
         await page.reload()
         await expect(page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
+
+        # A browser that was away during its sign-out cannot renew its token.
+        await page.goto("about:blank")
+        async with AsyncOperatorClient(server.target, "", token) as client:
+            await client.sign_out(name)
+        assert (await page.request.post(f"{pages}/session/renew")).ok
+        assert not await token_of(page)
         await page.close()
 
         page = await new_page(browser)
