@@ -119,7 +119,7 @@ async def test_commands_say_when_a_job_expires_or_begins_and_how_to_release_held
         bo.cut()
         listed = await gig("review", "list")
         assert "held money, pay $" in listed
-        assert "Release the money: gig review decide REVIEW --reviewer YOU --outcome overturned" in listed
+        assert "Release the money: gig review decide REVIEW --outcome overturned" in listed
         assert "Refuse the money: gig review decide" in await gig("review", "claim")
 
         far = (HERE[0] + 1, HERE[1])
