@@ -268,7 +268,7 @@ async def renew(request: web.Request) -> web.Response:
             await _devices(request).check_everywhere(former)
         except NoCaller:
             response = web.Response(status=204)
-            cookies.clear(request, response)
+            _end_session(request, response)
             return response
     return await request.app[REDIRECTS].renew(request)
 
