@@ -33,6 +33,20 @@ class Outbox(Protocol):
         """End the stream at once with the error ``reason``, or without one after the queued messages."""
 
 
+class ClosedOutbox:
+    """Replaces the outbox of a closed connection, and drops all messages.
+
+    A connection and its outbox refer to each other. Without the replacement, both would stay in memory with the
+    courier's session until the next full garbage collection.
+    """
+
+    def send(self, message: courier_pb.ConnectResponse) -> None:
+        """Do nothing."""
+
+    def end(self, reason: DispatchError | FailedCall | None = None) -> None:
+        """Do nothing."""
+
+
 class CourierConnection(Protocol):
     """The worker's end of a courier's stream. The edge passes valid messages, one after another."""
 

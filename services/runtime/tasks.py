@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 from abc import ABC, abstractmethod
 from collections.abc import Coroutine, Iterable
@@ -14,6 +15,8 @@ log = logging.getLogger(__name__)
 
 # Wall seconds until a task that still runs is cancelled again.
 CANCEL_EVERY_S = 0.1
+# Wall seconds between two full garbage collections. Each pauses the process while it scans all objects.
+COLLECT_EVERY_S = 3600.0
 
 
 async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
@@ -43,6 +46,7 @@ def run_process(main: Coroutine[Any, Any, None]) -> None:
     """
 
     async def run() -> None:
+        asyncio.get_running_loop().call_later(COLLECT_EVERY_S, _collect_regularly)
         try:
             await main
         finally:
@@ -50,6 +54,12 @@ def run_process(main: Coroutine[Any, Any, None]) -> None:
                 await end_tasks(left)
 
     asyncio.run(run())
+
+
+def _collect_regularly() -> None:
+    """Free the reference cycles among old objects, such as those that gRPC and errors leave after a long call."""
+    gc.collect()
+    asyncio.get_running_loop().call_later(COLLECT_EVERY_S, _collect_regularly)
 
 
 class PeriodicTask(ABC):

@@ -21,7 +21,7 @@ from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.call import Call
 from services.calls.errors import FailedCall
-from services.calls.worker import Outbox
+from services.calls.worker import ClosedOutbox, Outbox
 from services.cluster.bus import subjects
 from services.cluster.bus.presence import Peers, Processes, began_again
 from services.cluster.bus.sending import BusMetrics, Sender, Traffic
@@ -192,6 +192,7 @@ class OutgoingConnection:
 
     def close(self) -> None:
         self._cancel()
+        self._outbox = ClosedOutbox()
 
     def _add(self, kind: pb.EdgeFrameKind, body: bytes = b"", *, patient: bool = False) -> None:
         self._sent += 1

@@ -110,8 +110,7 @@ class Connection:
         self._courier_id = hello.courier_id
         self._stream = AppStream(outbox, hello.courier_id)
         self._session = sessions.open(hello.courier_id, hello.resume_token, self._stream)
-        self._end = outbox.end
-        served.sign_outs.watch(call.caller, self._end)
+        served.sign_outs.watch(call.caller, self._stream.end)
         self._ack_planned = False
         # Readings of the device's clock that cannot be used yet, because a courier gets a number with the first shift.
         self._readings: list[ClockReading] = []
@@ -189,7 +188,8 @@ class Connection:
 
     def close(self) -> None:
         """Detach the stream from the courier's session, so that the next connection need not take over."""
-        self._served.sign_outs.unwatch(self._call.caller, self._end)
+        self._served.sign_outs.unwatch(self._call.caller, self._stream.end)
+        self._stream.close()
         if self._session.detach(self._stream):
             self._served.positions.record_contact(self._courier_id)
 

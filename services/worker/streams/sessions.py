@@ -13,13 +13,13 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from time import monotonic
 
-from dispatcher.core.errors import TakenOver
+from dispatcher.core.errors import DispatchError, TakenOver
 from dispatcher.core.ids import pack, unpack
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.caller import COURIER
-from services.calls.worker import Outbox
+from services.calls.worker import ClosedOutbox, Outbox
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.responses import Recipient, finish
 from services.worker.streams.messages import NUMBERS_PER_EVENT, Message, RecentMessages
@@ -169,9 +169,13 @@ class AppStream:
         """Acknowledge the app's messages up to this number. This is the most frequent message, and names nobody."""
         self._outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number)))
 
-    def end(self) -> None:
-        """End the stream after the messages that are queued."""
-        self._outbox.end()
+    def end(self, reason: DispatchError | None = None) -> None:
+        """End the stream at once with the error ``reason``, or without one after the queued messages."""
+        self._outbox.end(reason)
+
+    def close(self) -> None:
+        """Send nothing more, because the connection has ended."""
+        self._outbox = ClosedOutbox()
 
     def take_over(self, retry_s: float) -> None:
         """End the stream, because another connection takes over. The app may reconnect after ``retry_s`` seconds."""

@@ -1,10 +1,16 @@
-"""Tasks end also if they lose a cancellation."""
+"""Tasks end also if they lose a cancellation, and a process frees what they leave behind."""
 
 from __future__ import annotations
 
 import asyncio
+import gc
+import weakref
 from contextlib import suppress
 
+import pytest
+
+from services.runtime import tasks
+from services.runtime.process import rare_collections
 from services.runtime.tasks import end_tasks, run_process
 
 
@@ -47,3 +53,21 @@ async def test_a_task_that_has_failed_or_ended_is_no_problem() -> None:
     await asyncio.wait([failed, ended])
     await end_tasks([failed, ended])
     await end_tasks([])
+
+
+def test_a_process_frees_old_reference_cycles_again_and_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Cycle:
+        def __init__(self) -> None:
+            self.itself = self
+
+    async def main() -> None:
+        for _ in range(2):
+            cycle, freed = Cycle(), asyncio.Event()
+            weakref.finalize(cycle, freed.set)
+            gc.collect(1)  # The cycle is old now.
+            del cycle
+            await asyncio.wait_for(freed.wait(), 60)
+
+    monkeypatch.setattr(tasks, "COLLECT_EVERY_S", 0.01)
+    with rare_collections():
+        run_process(main())
