@@ -25,6 +25,7 @@ from load_tests.benchmarks import (
     ingest,
     instances,
     match,
+    memory,
     overload,
     place,
     replay,
@@ -60,6 +61,8 @@ for _name, _benchmark in BENCHMARKS.items():
     bench.command(_name)(command_of(_benchmark))
 # It needs a file that only its publisher can give, so `gig bench all` leaves it out.
 bench.command("estimates")(command_of(estimates.BENCHMARK))
+# It needs minutes to show anything, so `gig bench all` leaves it out too.
+bench.command("memory")(command_of(memory.BENCHMARK))
 
 
 @dataclass(slots=True)
