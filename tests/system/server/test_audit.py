@@ -156,8 +156,11 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     aboard = (await jobs.PlaceJob(place_request("audited-cy", (47.0, 150.0), 4))).job.job_id
     await hal.accept((await hal.offer()).offer_id)
     await hal.report(aboard, "PICKED_UP")
-    waiting = (await jobs.PlaceJob(place_request("audited-cy", far))).job
-    ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2))).job
+    # These rides must not expire, however slow the machine is.
+    now = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time
+    patient: dict[str, Any] = {"pickup_before": {"seconds": now.seconds + 5 * 3600}}
+    waiting = (await jobs.PlaceJob(place_request("audited-cy", far, **patient))).job
+    ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2, **patient))).job
     meal = (await jobs.PlaceJob(place_request("audited-cy", (49.0, 150.0), 5, kind="JOB_KIND_DELIVERY"))).job.job_id
     free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy", "audited-io")]
     for one in free:
