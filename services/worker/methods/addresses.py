@@ -17,10 +17,11 @@ import shapely
 from dispatcher.core.errors import DispatchError, MarketUnavailable, UnclearAddress, WrongState
 from dispatcher.core.messages import contained_at
 from dispatcher.market import queries
+from geo.units import Point
 from geo.zones.zone_set import Rule, ZoneSet
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
-from services.addresses.ranking import Match, Point, Source, clear_match, ranked
+from services.addresses.ranking import Match, Source, clear_match, ranked
 from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket

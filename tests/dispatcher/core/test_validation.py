@@ -24,7 +24,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from services.calls.contract import METHODS
-from services.edge.admit import invalid_status
+from services.edge.admit import invalid_status, read_binary
 
 TIME, SPAN = Timestamp.DESCRIPTOR, Duration.DESCRIPTOR
 REQUESTS = sorted({method.input_type for method in METHODS.values()}, key=lambda d: d.name)
@@ -352,10 +352,9 @@ def test_error_messages_name_the_full_path() -> None:
 def test_unknown_fields_are_dropped() -> None:
     """They have no bounds, and would stay on the log."""
     known = job_pb.GetJobRequest(job_id="job-1")
-    request = job_pb.GetJobRequest.FromString(known.SerializeToString() + b"\xfa\x3f\x05extra")
-    assert request != known
-    assert invalid_status(request) is None
-    assert request == known
+    data = known.SerializeToString() + b"\xfa\x3f\x05extra"
+    assert job_pb.GetJobRequest.FromString(data) != known
+    assert read_binary(job_pb.GetJobRequest, data) == known
 
 
 def test_columns_of_positions_are_left_to_their_reader() -> None:
