@@ -21,7 +21,7 @@ import numpy as np
 import psutil
 import typer
 
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
 from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.people import AWAY, LIMIT_S, People, retries
@@ -160,7 +160,7 @@ class City:
                 await app.accept(event)
                 return
 
-    async def _drive(self, place_of: Callable[[str], job_pb.Place]) -> None:
+    async def _drive(self, place_of: Callable[[str], types_pb.Place]) -> None:
         """Let time pass, and report that each courier is at a place of their job."""
         self._server.skip(STEP_S)
         positions = (place_of(self._jobs[number]).position for number in range(self._couriers))
