@@ -27,7 +27,7 @@ Binary = Annotated[
 Edge = Annotated[
     str,
     typer.Option(
-        help="URL of an edge's metrics, such as http://edge-1:9465. Prometheus then reads the whole cluster.",
+        help="URL of an edge's metrics, such as http://127.0.0.1:9465. Prometheus then reads its cluster.",
         show_default="the server at http_address",
     ),
 ]
