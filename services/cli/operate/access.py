@@ -100,7 +100,8 @@ def sign_out(
             f"{person_id} has no known device {device}: see `gig devices`. A JWT with this sid or jti is now refused."
         )
     else:
-        print(f"Signed out {person_id} {f'on {device}' if device else 'everywhere'}.")
+        where = f"on {device}" if device else "everywhere"
+        print(f"Signed out {person_id} {where} in {settings.named_market or 'this market'}.")
 
 
 def _print(found: list[pb.Device], as_json: bool) -> None:
