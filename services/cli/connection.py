@@ -89,6 +89,7 @@ def in_command_terms(error: str) -> str:
     error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", option, error)
     error = re.sub(rf"\b({'|'.join(COMMANDS)})\b", lambda method: f"`gig {COMMANDS[method[0]]}`", error)
     error = re.sub(r"(--(?:amount|compensation): must be at most) \d+ \((.+?)\)", r"\1 \2", error)
+    error = re.sub(r"^gig-market: (.*) in the metadata", r"--market: \1", error)
     return error.replace("call `gig", "run `gig").replace("Set a delay", "Set a --delay")
 
 
