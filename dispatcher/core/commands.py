@@ -733,7 +733,7 @@ COMMANDS = tuple(one for one in subclasses_in(vars(), Command) if one is not Int
 # Fields that name the author of a command. The first one that a command has counts.
 _ACTORS = ("operator_id", "reviewer_id", "reader_id", "reporter_id", "client_id", "courier_id", "person_id")
 # Commands without an author, because the market itself issues them.
-BY_THE_MARKET = frozenset({CheckDue, ObserveQueues, CompleteErasure, RenewToken})
+BY_THE_MARKET = frozenset({CheckDue, ObserveQueues, CompleteErasure})
 
 
 def _author_field(command: type[Command]) -> str | None:
@@ -743,6 +743,7 @@ def _author_field(command: type[Command]) -> str | None:
 _AUTHORS: dict[type[Command], Callable[[Any], str]] = complete(
     {
         RateJob: attrgetter("rating.rater_id"),
+        RenewToken: attrgetter("device_id"),
         **{command: attrgetter(name) for command in COMMANDS if (name := _author_field(command)) is not None},
     },
     COMMANDS,
