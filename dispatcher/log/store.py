@@ -246,11 +246,14 @@ class LogStore(LogReader):
 
         Raises StaleWriter if another process has acquired the market, and LogRewound.
         """
-        if connection is None:
-            async with self.pool.acquire() as own, replicated(own):
-                await self.append(events, own)
-            self.known.note(self.epoch, self.last_sequence)
+        if connection is not None:
+            await self._insert(events, connection)
             return
+        async with self.pool.acquire() as own, replicated(own):
+            await self._insert(events, own)
+        self.known.note(self.epoch, self.last_sequence)
+
+    async def _insert(self, events: Sequence[events_pb.Event], connection: Connection) -> None:
         first, last = events[0].sequence, events[-1].sequence
         status = await connection.execute(
             query("append"),

@@ -7,6 +7,7 @@ import lzma
 import platform
 import re
 import tarfile
+import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from http.client import HTTPException
@@ -28,6 +29,9 @@ RELEASE = "forky"
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 TIMEOUT_S = 30.0  # for a server that sends nothing
 
+# A program cannot run while it is open for writing, and a child that another thread starts inherits open files.
+_FORKING = threading.Lock()
+
 
 @dataclass(frozen=True, slots=True)
 class Package:
@@ -44,8 +48,9 @@ def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
 
     ``update``: look for a newer version. An interrupted installation leaves no program that a server would use.
     """
-    if not update and (installed := next(iter(installed_programs()), None)) and version_of(installed) >= OLDEST:
-        return installed
+    with _FORKING:
+        if not update and (installed := next(iter(installed_programs()), None)) and version_of(installed) >= OLDEST:
+            return installed
     try:
         return _install(mirror)
     # ValueError: a damaged package. LookupError: a package without the program.
@@ -121,9 +126,10 @@ def _place(content: bytes, complete: Path, folder: Path) -> None:
     """Write the program into a folder, check that it runs, and move the folder to its place."""
     complete.mkdir()
     program = complete / PROGRAM
-    program.write_bytes(content)
-    for path in (complete, program):
-        path.chmod(0o755)  # other users can run it too
-    if version_of(program) < OLDEST:
-        raise ValueError("the program does not run on this system, which may have another C library")
+    with _FORKING:
+        program.write_bytes(content)
+        for path in (complete, program):
+            path.chmod(0o755)  # other users can run it too
+        if version_of(program) < OLDEST:
+            raise ValueError("the program does not run on this system, which may have another C library")
     move_into_place(complete, folder)

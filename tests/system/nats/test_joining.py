@@ -66,7 +66,8 @@ async def test_late_frames_of_an_edge_reach_no_caller_of_its_successor_and_their
     market_id, echo = uuid4().hex, Echo()
     calls: asyncio.Queue[bytes] = asyncio.Queue()
     watch = Call("JobService/WatchJob", Caller(CLIENT, "anna"), job_pb.WatchJobRequest(job_id="100000"))
-    get = Call("JobService/GetJob", Caller(CLIENT, "eve"), job_pb.GetJobRequest(job_id="7"), market=market_id)
+    eve = Caller(CLIENT, "eve", markets=frozenset({market_id}))
+    get = Call("JobService/GetJob", eve, job_pb.GetJobRequest(job_id="7"), market=market_id)
 
     async with joined(settings["worker"], "of-restarted", "worker") as worker:
         held = await worker.subscribe(subjects.calls(market_id), lambda _subject, data: calls.put_nowait(data))
