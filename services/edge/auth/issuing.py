@@ -29,8 +29,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
+from services.edge.auth.claims import AUDIENCE
 from services.edge.auth.keys import UNREADABLE, KeysError, reason
-from services.edge.auth.tokens import AUDIENCE
 
 PrivateKey = EllipticCurvePrivateKey | Ed25519PrivateKey
 KEY_FILE, JWKS_FILE = "development-key.pem", "development-jwks.json"

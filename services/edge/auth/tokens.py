@@ -17,11 +17,10 @@ import jwt
 from dispatcher.core.errors import NoCaller
 from dispatcher.core.times import LATEST_S
 from services.calls.caller import ROLES, Caller
-from services.edge.auth.claims import ROLE_CLAIM, id_of_subject, roles_at
+from services.edge.auth.claims import AUDIENCE, ROLE_CLAIM, id_of_subject, roles_at
 from services.edge.auth.keys import KeyFile, VerifyingKey
 from services.edge.auth.provider import Provider, unavailable
 
-AUDIENCE = "gig-dispatch"
 # Seconds by which the clock of a token's issuer may differ from ours.
 LEEWAY_S = 30.0
 # Longer tokens are refused unread. Tokens that list many groups can exceed 8 KiB.
