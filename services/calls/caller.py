@@ -74,3 +74,7 @@ class Caller:
     def seconds_left(self) -> float:
         """Return the seconds until the token expires; negative afterwards."""
         return self.expires_s - time.time()
+
+
+# The caller that an edge uses for its own requests to a market.
+EDGE = Caller(OPERATOR, "edge")

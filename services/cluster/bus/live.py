@@ -12,7 +12,7 @@ from pydantic_core import to_json
 
 from gig.v1 import bus_pb2 as pb
 from services.calls.call import Call
-from services.calls.caller import OPERATOR, Caller
+from services.calls.caller import EDGE, Caller
 from services.calls.worker import LiveMarket, Picture, Record
 
 PICTURE, PAST, ACTIVITY, ZONES, OFFER, ACCESS, SESSION = METHODS = (
@@ -24,8 +24,6 @@ PICTURE, PAST, ACTIVITY, ZONES, OFFER, ACCESS, SESSION = METHODS = (
     "live/access",
     "live/session",
 )
-# The caller that the edge uses for its own requests, whose results all viewers share.
-EDGE = Caller(OPERATOR, "edge")
 
 
 class Requests(Protocol):

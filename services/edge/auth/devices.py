@@ -19,13 +19,12 @@ from dispatcher.market.access.decide import code_invalid, signed_out
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1.bus_pb2 import SessionRequest, SessionResponse
 from services.calls.access import PRIVILEGED
-from services.calls.caller import ALL_MARKETS, OPERATOR, Caller
+from services.calls.caller import ALL_MARKETS, EDGE, Caller
 from services.calls.device_tokens import CODE, device_of, is_genuine
 from services.calls.errors import FailedCall
 
 # Passes a request to a market. Raises KeyError for an unknown market.
 Ask = Callable[[str, SessionRequest, Caller], Awaitable[SessionResponse]]
-EDGE = Caller(OPERATOR, "edge")
 # Wall seconds for which a market's response about a sign-out, or its key, counts as current.
 FRESH_S = 2.0
 MAX_CACHED = 20_000
