@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.redaction import Erased, redacted
-from dispatcher.core.times import SECOND, micros
+from dispatcher.core.times import micros
+from dispatcher.market.jobs.parameters import DAY_US
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
-DAY_US = 86_400 * SECOND
 # A device that has not renewed its token for this long needs a new invitation.
 SESSION_US = 30 * DAY_US
 # How long the market remembers a person's sign-outs after the last one: longer than providers keep a session.
