@@ -35,7 +35,7 @@ dashboards: setup
 
 # Update the .po files from the messages in the sources, and list the translations that are missing.
 messages: setup
-	$(VENV)/bin/python -m dispatcher.explain.languages.extraction
+	$(VENV)/bin/python -m dispatcher.languages.extraction
 
 # How much of geo, ratings and matching their tests execute, with the lines that they miss.
 coverage: setup

@@ -12,9 +12,9 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain import sentences
 from dispatcher.explain.index import DecisionKey, decisions_of
-from dispatcher.explain.languages import ENGLISH, Language
 from dispatcher.explain.wording.logged_texts import reworded
-from dispatcher.market.reviews.plausibility import consequence_sentence, flag_sentence
+from dispatcher.languages import ENGLISH, Language
+from dispatcher.market.shared.plausibility import consequence_sentence, flag_sentence
 from dispatcher.money.tariffs import saturated
 from dispatcher.policy.defaults import time_zone_of
 from gig.v1 import events_pb2 as events_pb

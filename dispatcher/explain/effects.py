@@ -7,8 +7,8 @@ from typing import Any
 
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
-from dispatcher.explain.languages import N_
 from dispatcher.explain.narrator import Describe, Narrator, capitalised, says
+from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as pb

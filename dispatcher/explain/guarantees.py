@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, percent_text
 from dispatcher.core.times import SECOND, WEEK_US, span
-from dispatcher.explain.languages import ENGLISH, N_, Language
-from dispatcher.explain.wording.quantities import amount, quantity
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import amount, quantity
 from dispatcher.money.tariffs import BASIS_POINTS
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb

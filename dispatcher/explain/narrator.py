@@ -10,9 +10,9 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.formatting import choice_text, duration_text, exact_km_text
 from dispatcher.core.times import micros, span
-from dispatcher.explain.languages import ENGLISH, N_, Language
 from dispatcher.explain.wording.logged_texts import reworded
-from dispatcher.explain.wording.quantities import amount, moment, quantity
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import amount, moment, quantity
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb

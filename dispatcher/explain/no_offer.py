@@ -9,13 +9,13 @@ import numpy as np
 
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import micros
-from dispatcher.explain.languages import N_
 from dispatcher.explain.sentences import cost_comparison
+from dispatcher.languages import N_
 from dispatcher.market import Market, PositionDelta, Round, queries
-from dispatcher.market.engine.set_aside import SetAside
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.rounds.decide import outcome
 from dispatcher.market.rounds.filter_counts import in_contract
+from dispatcher.market.state.set_aside import SetAside
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -14,8 +14,8 @@ from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import SECOND, span
 from dispatcher.explain.guarantees import guarantees
-from dispatcher.explain.languages import ENGLISH, N_, Language
-from dispatcher.explain.wording.quantities import amount, quantity
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import amount, quantity
 from dispatcher.policy.defaults import DAY_S
 from gig.v1 import policy_pb2 as pb
 from gig.v1 import types_pb2 as types_pb

@@ -7,8 +7,8 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
-from dispatcher.market.jobs.lifecycle import HELD, OFFERED
-from dispatcher.market.scheduling.reservations import RESERVED
+from dispatcher.market.job_model.lifecycle import HELD, OFFERED
+from dispatcher.market.shared.reservations import RESERVED
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb

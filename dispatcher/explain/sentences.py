@@ -10,13 +10,12 @@ from datetime import tzinfo
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text, duration_text, exact_km_text, moment_text
 from dispatcher.core.times import micros, span
-from dispatcher.explain.languages import ENGLISH, N_, Language
-from dispatcher.explain.wording import quantities
 from dispatcher.explain.wording.logged_texts import reworded
-from dispatcher.explain.wording.quantities import amount, level_name, line_name, moment, quantity
-from dispatcher.market.couriers.state import name_of
-from dispatcher.market.jobs.stops import FIRST, LAST, number_of
+from dispatcher.languages import ENGLISH, N_, Language, quantities
+from dispatcher.languages.quantities import amount, level_name, line_name, moment, quantity
+from dispatcher.market.job_model.stops import FIRST, LAST, number_of
 from dispatcher.market.reviews.standing import rule_sentence
+from dispatcher.market.state.couriers import name_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

@@ -19,8 +19,8 @@ from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
+from dispatcher.log.conversion import JobNumbers
 from dispatcher.log.files import LogFileError, last_event, open_log, read_log_part, skipped_in, write_event
-from dispatcher.log.upgrade.events import JobNumbers
 from gig.v1 import events_pb2 as events_pb
 
 _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<last>[0-9]{12})\.log\.gz")

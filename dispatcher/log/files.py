@@ -20,7 +20,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # the stubs lack it
 
 from dispatcher.core.times import check_event_time, micros, timestamp
-from dispatcher.log.upgrade.events import JobNumbers, convert
+from dispatcher.log.conversion import JobNumbers, convert
 from dispatcher.market.engine.quarantine import Subject
 from gig.v1 import events_pb2 as events_pb
 

@@ -134,7 +134,7 @@ async def handovers(
 async def phases(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> dict[int, timedelta]:
-    """Return a courier's time by phase; see dispatcher.market.couriers.state."""
+    """Return a courier's time by phase; see dispatcher.market.state.couriers."""
     rows = await pool.fetch(query("phases"), market_id, courier_id, moment(start_us), moment(end_us))
     return {row["phase"] - 1: row["spent"] for row in rows}  # 0 in the table: offline
 

@@ -16,9 +16,9 @@ import typer
 
 from dispatcher import policy
 from dispatcher.core.times import HOUR_US, MINUTE_US, SECOND
-from dispatcher.market.forecasts.arrivals import Arrivals, Order
 from dispatcher.market.forecasts.model import forecast
-from dispatcher.market.forecasts.state import WEEK_HOURS, DemandHistory
+from dispatcher.market.state.arrivals import Arrivals, Order
+from dispatcher.market.state.demand import WEEK_HOURS, DemandHistory
 from geo.travel.models import one_great_circle_m
 from load_tests.benchmarks.harness import Benchmark, Result
 

@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.errors import NotAllowed
 from dispatcher.core.redaction import people_in
-from dispatcher.explain.languages import ENGLISH
+from dispatcher.languages import ENGLISH
 from services.calls.access import About
 from services.calls.caller import PERSON_ID, Caller
 from services.calls.methods import rule_of

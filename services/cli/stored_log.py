@@ -13,7 +13,7 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.log.ack_log import Ack
 from dispatcher.log.files import read_log
 from dispatcher.log.store import LogReader, LogStore, markets, open_pool
-from dispatcher.log.upgrade.database import in_present_form
+from dispatcher.log.upgrading import in_present_form
 from dispatcher.log.verification import LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb

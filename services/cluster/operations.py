@@ -12,8 +12,8 @@ from dispatcher.core.errors import NotFound, WrongState
 from gig.v1 import bus_pb2 as pb
 from services.cluster.bus import subjects
 from services.cluster.bus.control import Record, command
+from services.cluster.bus.directory import directory_of_operator
 from services.cluster.bus.presence import EVERY_S
-from services.cluster.directory import directory_of_operator
 from services.runtime.tasks import end_tasks
 
 # --- Listing

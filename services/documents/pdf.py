@@ -19,7 +19,7 @@ from reportlab.pdfbase.ttfonts import TTFont
 from reportlab.pdfgen.canvas import Canvas
 from reportlab.platypus import CondPageBreak, Flowable, LongTable, Paragraph, SimpleDocTemplate, Table
 
-from dispatcher.explain.languages import CODES
+from dispatcher.languages import CODES
 from services.documents.parts import Alert, Bars, Blank, Block, Bullets, Document, TableBlock, Text, Tiles
 
 # These fonts come with ReportLab. Embedded, they look the same in every viewer.

@@ -6,7 +6,7 @@ from decimal import Decimal
 from functools import cache
 
 from dispatcher.core.money import digits_of
-from dispatcher.explain.languages import Language
+from dispatcher.languages import Language
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR
 from dispatcher.measures.catalogue.monetisation.net_earnings import AMOUNT_UNIT
 

@@ -17,7 +17,7 @@ from google.rpc import status_pb2
 from dispatcher.core.errors import InvalidField, NoCaller, NotAllowed
 from dispatcher.core.messages import contained_at
 from dispatcher.core.validation import names_value_of_column, violations_of
-from dispatcher.explain.languages import ENGLISH, preferred_code
+from dispatcher.languages import ENGLISH, preferred_code
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.types_pb2 import Place
 from services.calls import errors

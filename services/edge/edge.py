@@ -24,7 +24,7 @@ from services.edge.auth.tls import Certificates, TlsError, TlsFiles
 from services.edge.auth.tokens import Tokens
 from services.edge.grpc.server import RpcOptions, RpcServer
 from services.edge.http.connections import HttpLimits
-from services.edge.http.server import HttpOptions, HttpServer
+from services.edge.http_server import HttpOptions, HttpServer
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.router import Router
 from services.edge.pages.base_map import BaseMaps, base_maps

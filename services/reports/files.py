@@ -15,7 +15,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.money import digits_of
-from dispatcher.explain.languages import CODES
+from dispatcher.languages import CODES
 from services.documents.markup import html_of
 from services.documents.parts import Document
 from services.documents.pdf import pdf_of

@@ -22,7 +22,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import KnownEnd
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Driver
-from dispatcher.market.travel.tracking import JobCouriers
+from dispatcher.market.queries.tracking import JobCouriers
 from dispatcher.measures import Measures
 from geo.travel.roads.model import RoadTimes
 from gig.v1 import policy_pb2 as policy_pb

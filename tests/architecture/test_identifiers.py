@@ -29,7 +29,7 @@ ALLOWED = {
     ("dispatcher/explain/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
     ("dispatcher/explain/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",
     (
-        "dispatcher/market/changes/corrections.py",
+        "dispatcher/market/operations/corrections.py",
         "'; '.join((f'job {job_id} by {duration_text(late_us)}' for job_id, late_us in late.items()))",
     ): "part of a sentence",
     ("dispatcher/log/audit.py", "', '.join((*about.job_ids, *people))"): "a text for people to read",
@@ -72,7 +72,7 @@ ALLOWED = {
 ALLOWED_FILES = frozenset(
     {
         "dispatcher/log/privacy/erasure.py",
-        "dispatcher/log/upgrade/events.py",
+        "dispatcher/log/conversion.py",
         "dispatcher/core/redaction/records.py",
         "services/cluster/bus/subjects.py",
         "services/feed/streams.py",

@@ -62,4 +62,4 @@ def test_only_one_module_of_the_market_knows_the_fields_of_the_first_and_the_las
         if isinstance(node, ast.Attribute) and node.attr.startswith(("pickup", "dropoff"))
         if ast.unparse(node.value).endswith(("spec", "content"))
     }
-    assert found == {f"{OWNER}jobs/stops.py"}, "use stops_of or visits_of"
+    assert found == {f"{OWNER}job_model/stops.py"}, "use stops_of or visits_of"

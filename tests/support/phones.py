@@ -9,7 +9,7 @@ import numpy as np
 from dispatcher.core.times import SECOND
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
-from dispatcher.market.couriers.positions import Phones
+from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
 from geo.positions.live_index import PositionUpdates

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dispatcher.core.complete import complete, known, numbers_of
 from dispatcher.core.events import BODIES
 from dispatcher.core.times import STEPS, event_occurred_us, timestamp
-from dispatcher.explain.languages import N_
 from dispatcher.explain.narrator import Describe, Narrator, capitalised, says
 from dispatcher.explain.sentences import joined
 from dispatcher.explain.timeline import jobs, people, scheduling
 from dispatcher.explain.timeline.subjects import jobs_in_history
+from dispatcher.languages import N_
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb

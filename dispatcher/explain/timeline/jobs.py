@@ -7,14 +7,14 @@ from collections import Counter
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.times import micros
 from dispatcher.explain import sentences
-from dispatcher.explain.languages import N_
 from dispatcher.explain.narrator import Narrator, capitalised
 from dispatcher.explain.sentences import joined
-from dispatcher.explain.wording.quantities import line_name, quantity
-from dispatcher.market.jobs.loads import last_handover
-from dispatcher.market.jobs.stops import number_of, places_of
-from dispatcher.market.operations.decide import AGREED_WITH_OPERATOR
-from dispatcher.market.reviews.plausibility import flag_sentence
+from dispatcher.languages import N_
+from dispatcher.languages.quantities import line_name, quantity
+from dispatcher.market.job_model.loads import last_handover
+from dispatcher.market.job_model.stops import number_of, places_of
+from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR
+from dispatcher.market.shared.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb

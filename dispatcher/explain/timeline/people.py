@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.ids import deciders
-from dispatcher.explain.languages import N_
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import joined, why_excluded
 from dispatcher.explain.timeline.jobs import because, payments, top_up
-from dispatcher.explain.wording.quantities import level_name, quantity
-from dispatcher.market.couriers.state import name_of
-from dispatcher.market.forecasts.advice import is_advice
-from dispatcher.market.reviews.procedure import kind_text
+from dispatcher.languages import N_
+from dispatcher.languages.quantities import level_name, quantity
 from dispatcher.market.reviews.standing import rule_sentence
+from dispatcher.market.shared.review_procedure import kind_text
+from dispatcher.market.state.couriers import name_of
+from dispatcher.market.state.demand import is_advice
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
 from gig.v1 import job_pb2 as job_pb

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.times import span
-from dispatcher.explain.languages import N_
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import joined
 from dispatcher.explain.timeline.jobs import answer, because, payments
+from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
 from gig.v1 import series_pb2 as series_pb

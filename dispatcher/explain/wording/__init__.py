@@ -1,7 +1,7 @@
-"""The French and German wording of the market's sentences: the catalogue, quantities, and texts from the log."""
+"""The French and German wording of the market's sentences: the catalogue, and texts from the log."""
 
 from pathlib import Path
 
-from dispatcher.explain.languages import Catalogue
+from dispatcher.languages import Catalogue
 
 CATALOGUE = Catalogue(Path(__file__).with_name("locale"))

@@ -10,8 +10,8 @@ import re
 from functools import cache
 from string import Formatter
 
-from dispatcher.explain.languages import ENGLISH, N_, Language
-from dispatcher.explain.wording.quantities import QUANTITY, quantity
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import QUANTITY, quantity
 
 # The first matching form wins. Never remove a form: old logs still contain its texts.
 # ``{rule}`` is another logged text, ``{word}`` the value of an enum, and ``{name}`` is not translated. All others are

@@ -17,7 +17,7 @@ from google.protobuf.message import Message
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, Use, bodies_for
 from dispatcher.core.messages import fields_below, parts
-from dispatcher.market.couriers.positions import logged_moves_e7, logged_numbers
+from dispatcher.market.state.positions import logged_moves_e7, logged_numbers
 from geo.units import E7, Ints, on_grid_e7
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

@@ -1,1 +1,1 @@
-"""Changes of a placed job: by its client, or as a correction by an operator."""
+"""Changes of a placed job: by its client, or after nobody was at the door."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from dispatcher.core.times import micros
-from dispatcher.market.changes.state import ASKED, MADE
-from dispatcher.market.couriers import plans
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.engine.updates import enter_job, job_to_change, return_to_queue, update_plan_columns
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.scheduling.reservations import OFFERED, hold, is_reserved, reschedule
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.shared.reservations import OFFERED, hold, is_reserved, reschedule
+from dispatcher.market.shared.updates import enter_job, job_to_change, return_to_queue, update_plan_columns
+from dispatcher.market.state.changes import ASKED, MADE
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel import plans
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 

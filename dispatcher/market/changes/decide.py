@@ -21,17 +21,17 @@ from dispatcher.market.changes.jobs import (
     least_delay_us,
     plan_after,
 )
-from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
-from dispatcher.market.couriers.disclosure import seen_by_client
-from dispatcher.market.couriers.plan_checks import Plan
-from dispatcher.market.couriers.plans import route_metres
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import checked_again, held_job, job_of_client
-from dispatcher.market.jobs.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
+from dispatcher.market.reservations.decide import end_with_terms, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
-from dispatcher.market.scheduling.decide import end_with_terms, late_fee
+from dispatcher.market.rounds.plan_checks import Plan
+from dispatcher.market.shared.job_checks import checked_again, held_job, job_of_client
+from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.disclosure import seen_by_client
+from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.roads import lacked_router, lacks_route
 from dispatcher.money.ledger import CLIENT, lines_of
 from dispatcher.money.prices import append_line, applied_surge, set_prices

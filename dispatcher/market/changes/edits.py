@@ -11,9 +11,8 @@ from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_time
 from dispatcher.market.changes.jobs import CORRECTION_M, metres_between
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     MOST_STOPS,
@@ -26,6 +25,7 @@ from dispatcher.market.jobs.stops import (
     wanted_us,
     with_stops,
 )
+from dispatcher.market.state.market import MarketState
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 

@@ -11,11 +11,9 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import set_span, set_time, span, timestamp
 from dispatcher.market.changes.decide import draft_edit
 from dispatcher.market.changes.jobs import Edit, edit_job, plan_after
-from dispatcher.market.changes.state import drop_change
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.loads import load_changes
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model.cash import fare_due
+from dispatcher.market.job_model.loads import load_changes
+from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     MOST_STOPS,
@@ -27,7 +25,9 @@ from dispatcher.market.jobs.stops import (
     with_stop_reported,
     with_stops,
 )
-from dispatcher.market.payments.cash import fare_due
+from dispatcher.market.state.changes import drop_change
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money.prices import add_waiting
 from dispatcher.policy.defaults import second_attempt_pause_us
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -15,15 +15,10 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.changes.plans import changed_plan
-from dispatcher.market.couriers.disclosure import seen_by_client
-from dispatcher.market.couriers.plan_checks import Plan
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_job
-from dispatcher.market.jobs.estimates import move_arrival
-from dispatcher.market.jobs.loads import last_handover
-from dispatcher.market.jobs.promises import promised_us, trip_of
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.loads import last_handover
+from dispatcher.market.job_model.promises import promised_us, trip_of
+from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     NEVER,
@@ -39,10 +34,15 @@ from dispatcher.market.jobs.stops import (
     with_spec,
     with_stops,
 )
-from dispatcher.market.jobs.trips import check_price, driven_since_last_stop, fill_trip
-from dispatcher.market.rounds.state import job_row
+from dispatcher.market.rounds.plan_checks import Plan
 from dispatcher.market.rounds.surge import surge_at
+from dispatcher.market.shared.job_checks import check_job
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rounds import job_row
+from dispatcher.market.travel.disclosure import seen_by_client
+from dispatcher.market.travel.estimates import move_arrival
 from dispatcher.market.travel.roads import measured_leg, priced_profile
+from dispatcher.market.travel.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.money.prices import Surge, add_detour, applied_surge, changed_price, price_job, set_prices
 from geo.travel.models import one_great_circle_m
 from geo.units import Point

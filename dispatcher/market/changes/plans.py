@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from dispatcher.market.couriers.plan_checks import Plan, PlanProblem
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import is_open, key_of, keys_of
+from dispatcher.market.job_model.stops import is_open, key_of, keys_of
+from dispatcher.market.rounds.plan_checks import Plan, PlanProblem
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb

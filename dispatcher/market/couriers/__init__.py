@@ -1,1 +1,1 @@
-"""Couriers: shifts, answers to offers, positions, plans, queue zones and lost contact."""
+"""Couriers: shifts, answers to offers, destinations and lost contact."""

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dispatcher.core.times import micros, occurred_us
-from dispatcher.market.couriers.state import Clock
-from dispatcher.market.couriers.zone_queue import ZoneQueue
-from dispatcher.market.engine.quarantine import release
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.engine.updates import add_earnings, end_silence, open_period, refresh_courier
+from dispatcher.market.shared.updates import add_earnings, end_silence, open_period, refresh_courier, release
+from dispatcher.market.state.couriers import Clock
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.zone_queue import ZoneQueue
 from geo.positions.cells import cell_at
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -6,18 +6,15 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import duration, micros
-from dispatcher.market.couriers.plan_checks import basis_changed, plan_of_offer, why_withdrawn
-from dispatcher.market.couriers.queue_rules import leave_zone_queues
 from dispatcher.market.couriers.shifts import close_shift, release_work
-from dispatcher.market.couriers.state import admission_problems
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_at_most
-from dispatcher.market.jobs.parameters import longest_shift_us
-from dispatcher.market.rounds.offers import answered, fill_answer, other_offers, taken, with_plan, withdrawal
-from dispatcher.market.scheduling.decide import answer_ahead
-from dispatcher.market.travel.etas import fill_accepted_times
+from dispatcher.market.job_model.parameters import longest_shift_us
+from dispatcher.market.reservations.decide import answer_ahead
+from dispatcher.market.rounds.offers import accept, answered, other_offers, taken, with_plan, withdrawal
+from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
+from dispatcher.market.shared.job_checks import check_at_most
+from dispatcher.market.state.couriers import admission_problems
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -134,19 +131,6 @@ def _accept_if_possible(
     accept(state, with_plan(offer, stops), command.answer.reason, now_us, drafts).plan.extend(stops)
     for other in other_offers(state, offer):
         drafts.add(offer_answered=taken(other))
-
-
-def accept(
-    state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts
-) -> events_pb.OfferAnswered:
-    """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
-    answer = drafts.add().offer_answered
-    fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
-    # The arrival of a former courier at the pickup says nothing about this one.
-    if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
-        fill_accepted_times(answer, state, offer, now_us)
-    leave_zone_queues(state, offer.courier_id, "took a job", drafts)
-    return answer
 
 
 def why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from dispatcher.core import commands
 from dispatcher.core.formatting import choice_text, duration_text, percent_text, time_text
 from dispatcher.core.times import micros, span, timestamp
-from dispatcher.market.couriers.plans import left_us
 from dispatcher.market.couriers.shifts import end_shift, picked_up_jobs, release_work
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.lifecycle import SILENT, Step, next_state
-from dispatcher.market.jobs.stops import LAST, key_of
+from dispatcher.market.job_model.lifecycle import SILENT, Step, next_state
+from dispatcher.market.job_model.stops import LAST, key_of
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.plans import left_us
 from dispatcher.money import ledger
 from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb

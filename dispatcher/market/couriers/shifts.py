@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from dispatcher.core.times import micros
-from dispatcher.market.couriers.queue_rules import leave_zone_queues
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.lifecycle import SILENT, release
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import SILENT, release
+from dispatcher.market.reservations.decide import end_confirmed
 from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.scheduling.decide import end_confirmed
+from dispatcher.market.shared.queue_rules import leave_zone_queues
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

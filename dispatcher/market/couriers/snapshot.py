@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from dispatcher.core.times import micros, timestamp
-from dispatcher.market.couriers.state import Clock
-from dispatcher.market.couriers.zone_queue import Departure, QueuePlace, ZoneQueue
-from dispatcher.market.jobs.stops import point_of
+from dispatcher.market.job_model.stops import point_of
+from dispatcher.market.state.couriers import Clock
+from dispatcher.market.state.zone_queue import Departure, QueuePlace, ZoneQueue
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import snapshot_pb2 as pb
 

@@ -1,1 +1,1 @@
-"""The state machine itself: state, tables of commands and events, deadlines, driver, snapshots and quarantine."""
+"""The state machine itself: it decides commands, applies events, runs due work, and saves snapshots."""

@@ -9,17 +9,18 @@ from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, event_micros, micros, span
-from dispatcher.market.access import apply as access
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.engine import quarantine
-from dispatcher.market.engine.state import KeptRequest, MarketState
 from dispatcher.market.jobs import apply as jobs
-from dispatcher.market.jobs.state import PLACES_KEPT_US
 from dispatcher.market.operations import apply as operations
+from dispatcher.market.people import apply as people
+from dispatcher.market.reservations import apply as reservations
 from dispatcher.market.reviews import apply as reviews
 from dispatcher.market.rounds import apply as rounds
-from dispatcher.market.scheduling import apply as scheduling
+from dispatcher.market.series import apply as series
+from dispatcher.market.state.jobs import PLACES_KEPT_US
+from dispatcher.market.state.market import KeptRequest, MarketState
 from dispatcher.market.travel.roads import legs_on_the_log
 from dispatcher.money import accounts
 from gig.v1 import events_pb2 as events_pb
@@ -104,7 +105,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "zones_set": operations.zones_set,
         "job_quoted": jobs.job_quoted,
         **dict.fromkeys(
-            ("series_created", "series_changed", "series_continued", "series_ended"), scheduling.series_recorded
+            ("series_created", "series_changed", "series_continued", "series_ended"), series.series_recorded
         ),
         "job_placed": jobs.job_placed,
         "job_queued": jobs.job_queued,
@@ -117,12 +118,12 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "job_picked_up": jobs.job_picked_up,
         "stop_reported": jobs.stop_reported,
         "job_completed": jobs.job_completed,
-        "reservation_offered": scheduling.reservation_offered,
-        "reservation_answered": scheduling.reservation_answered,
-        "confirmation_requested": scheduling.confirmation_requested,
-        "reservation_confirmed": scheduling.reservation_confirmed,
-        "reservation_ended": scheduling.reservation_ended,
-        "scheduling_postponed": scheduling.scheduling_postponed,
+        "reservation_offered": reservations.reservation_offered,
+        "reservation_answered": reservations.reservation_answered,
+        "confirmation_requested": reservations.confirmation_requested,
+        "reservation_confirmed": reservations.reservation_confirmed,
+        "reservation_ended": reservations.reservation_ended,
+        "scheduling_postponed": reservations.scheduling_postponed,
         "proof_added": jobs.proof_added,
         "expense_added": jobs.expense_added,
         "contact_lost": couriers.contact_lost,
@@ -153,19 +154,19 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "review_claimed": reviews.review_claimed,
         "review_opinion_given": reviews.review_opinion_given,
         "review_decided": reviews.review_decided,
-        "erasure_postponed": operations.erasure_postponed,
-        "person_erased": operations.person_erased,
-        "erasure_completed": operations.erasure_completed,
-        "data_accessed": operations.data_accessed,
-        "profile_set": operations.profile_set,
-        "person_invited": access.person_invited,
-        "token_renewed": access.token_renewed,
-        "signed_out": access.signed_out,
+        "erasure_postponed": people.erasure_postponed,
+        "person_erased": people.person_erased,
+        "erasure_completed": people.erasure_completed,
+        "data_accessed": people.data_accessed,
+        "profile_set": people.profile_set,
+        "person_invited": people.person_invited,
+        "token_renewed": people.token_renewed,
+        "signed_out": people.signed_out,
         "operator_acted": operations.operator_acted,
         "job_refunded": operations.ended_job_changed,
         "lost_job_completed": operations.ended_job_changed,
-        "courier_admitted": operations.courier_admitted,
-        "documents_expiring": operations.documents_expiring,
+        "courier_admitted": people.courier_admitted,
+        "documents_expiring": people.documents_expiring,
         "intake_paused": operations.intake_paused,
         "intake_resumed": operations.intake_resumed,
         "matching_retried": jobs.matching_retried,

@@ -12,18 +12,18 @@ from dispatcher.core import commands
 from dispatcher.core.complete import complete
 from dispatcher.core.times import duration, timestamp
 from dispatcher.market.changes.decide import time_out_change
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.operations import policy_and_zones
-from dispatcher.market.operations.admissions import notify_of_expiry
+from dispatcher.market.people.admissions import notify_of_expiry
+from dispatcher.market.reservations.steps import ReservationStep
 from dispatcher.market.reviews.standing import change_standing_by_rule
 from dispatcher.market.rounds.offers import answered
-from dispatcher.market.scheduling.reservation_steps import ReservationStep
-from dispatcher.market.scheduling.series import place_due_jobs
+from dispatcher.market.series.decide import place_due_jobs
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.money import floors, ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

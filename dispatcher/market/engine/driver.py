@@ -17,11 +17,11 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros, span
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.market import Market
-from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.policy.defaults import lost_contact_rule
 from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array

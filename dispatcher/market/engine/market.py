@@ -14,41 +14,32 @@ from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.core.redaction import Erased
 from dispatcher.core.time_zones import rules_of
 from dispatcher.core.times import duration
-from dispatcher.explain.languages import ENGLISH, Language
-from dispatcher.market.access import decide as access
-from dispatcher.market.changes import corrections
+from dispatcher.languages import ENGLISH, Language
 from dispatcher.market.changes import decide as changes
-from dispatcher.market.clients import tariffs
 from dispatcher.market.couriers import decide as couriers
-from dispatcher.market.couriers import lost_contact, plan_checks, queue_rules, resumption
-from dispatcher.market.couriers.positions import Phones, PositionDelta
-from dispatcher.market.couriers.zone_queue import queue_place
+from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
-from dispatcher.market.engine.deadlines import DueEntry
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
-from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts import advice
 from dispatcher.market.jobs import decide as jobs
-from dispatcher.market.jobs import progress, proofs, readiness
-from dispatcher.market.operations import (
-    admissions,
-    assignments,
-    handovers,
-    personal_data,
-    policy_and_zones,
-    profiles,
-    steps,
-)
+from dispatcher.market.jobs import progress, proofs, readiness, resumption
+from dispatcher.market.operations import assignments, corrections, handovers, policy_and_zones, steps
 from dispatcher.market.operations import decide as operations
 from dispatcher.market.payments import accounts, evidence, settlement, tips_and_expenses
+from dispatcher.market.people import admissions, devices, personal_data, profiles, tariffs
+from dispatcher.market.reservations import decide as reservations
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
-from dispatcher.market.rounds import availability, surge, unfilled, waits
+from dispatcher.market.rounds import availability, plan_checks, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
-from dispatcher.market.scheduling import decide as scheduling
-from dispatcher.market.scheduling import series
+from dispatcher.market.series import decide as series
+from dispatcher.market.shared import queue_rules
+from dispatcher.market.state.deadlines import DueEntry
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import Phones, PositionDelta
+from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
+from dispatcher.market.state.zone_queue import queue_place
 from dispatcher.market.travel.roads import check_roads
 from geo.travel.roads.model import Roads, RouteQuery
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -90,14 +81,14 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.CompleteErasure: personal_data.complete_erasure,
         commands.RecordAccess: personal_data.record_access,
         commands.SetProfile: profiles.set_profile,
-        commands.InvitePerson: access.invite,
-        commands.RenewToken: access.renew,
-        commands.SignOut: access.sign_out,
+        commands.InvitePerson: devices.invite,
+        commands.RenewToken: devices.renew,
+        commands.SignOut: devices.sign_out,
         commands.GoOnline: couriers.go_online,
         commands.GoOffline: couriers.go_offline,
         commands.AnswerOffer: couriers.answer_offer,
-        commands.ConfirmReservation: scheduling.confirm,
-        commands.GiveBackReservation: scheduling.give_back,
+        commands.ConfirmReservation: reservations.confirm,
+        commands.GiveBackReservation: reservations.give_back,
         commands.ReportProgress: progress.report_progress,
         commands.AddProof: proofs.add_proof,
         commands.AddExpense: tips_and_expenses.add_expense,

@@ -13,10 +13,16 @@ from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.events import EVENT_KINDS, reader
 from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros
-from dispatcher.market.couriers import plans
-from dispatcher.market.engine.state import ClosedOffer, MarketState
-from dispatcher.market.engine.updates import end_job, enqueue, job_to_change, refresh_courier, update_plan_columns
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.shared.updates import (
+    end_job,
+    enqueue,
+    job_to_change,
+    refresh_courier,
+    update_plan_columns,
+)
+from dispatcher.market.state.market import ClosedOffer, MarketState
+from dispatcher.market.travel import plans
 from dispatcher.money.prices import detour_amount, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -205,12 +211,6 @@ def subject_quarantined(state: MarketState, event: Event) -> None:
 def time_of(quarantined: snapshot_pb.QuarantinedSubject) -> int:
     """Return the time of a quarantine in microseconds."""
     return micros(quarantined.time)
-
-
-def release(state: MarketState, kind: types_pb.SubjectKind, subject_id: str | None = None) -> None:
-    """Let a quarantined subject take part again. ``subject_id`` None: all subjects of the kind."""
-    for key in [key for key in state.quarantined if key[0] == kind and subject_id in (None, key[1])]:
-        del state.quarantined[key]
 
 
 def _withdraw(state: MarketState, one: events_pb.QuarantinedJob, couriers: dict[str, None]) -> None:

@@ -15,7 +15,7 @@ from dispatcher.core.events import BODIES, bodies_with, jobs_of
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
-from dispatcher.market.engine.state import MarketState
+from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 from ratings.book import RatingBook
 

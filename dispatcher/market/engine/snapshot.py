@@ -6,23 +6,23 @@ from collections import OrderedDict
 
 from dispatcher.core.medians import Observation, Recent
 from dispatcher.core.times import micros, timestamp
-from dispatcher.market.access.state import Access
-from dispatcher.market.changes.state import ASKED
-from dispatcher.market.couriers import plans
 from dispatcher.market.couriers import snapshot as couriers
-from dispatcher.market.couriers.state import NOWHERE, next_notice_us
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.state import ClosedOffer, KeptRequest, MarketState
-from dispatcher.market.forecasts.arrivals import Arrivals
-from dispatcher.market.forecasts.state import DemandHistory
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.state import StopDelays, open_stops
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.reviews import snapshot as reviews
-from dispatcher.market.rounds.state import Exclusion, job_row
-from dispatcher.market.scheduling import reservations
-from dispatcher.market.scheduling.apply import push_series
-from dispatcher.market.scheduling.state import SeriesBook
-from dispatcher.market.travel.travel_models import trips_of
+from dispatcher.market.series.apply import push_series
+from dispatcher.market.shared import reservations
+from dispatcher.market.state.arrivals import Arrivals
+from dispatcher.market.state.changes import ASKED
+from dispatcher.market.state.couriers import NOWHERE, next_notice_us
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.demand import DemandHistory
+from dispatcher.market.state.devices import Access
+from dispatcher.market.state.jobs import StopDelays, open_stops
+from dispatcher.market.state.market import ClosedOffer, KeptRequest, MarketState
+from dispatcher.market.state.rounds import Exclusion, job_row
+from dispatcher.market.state.series import SeriesBook
+from dispatcher.market.state.travel_models import trips_of
+from dispatcher.market.travel import plans
 from dispatcher.money import surge
 from dispatcher.money.surge import field_of
 from geo.zones.geojson import zones_of_log

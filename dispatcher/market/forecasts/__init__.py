@@ -1,1 +1,1 @@
-"""Forecasts: the history of demand, the jobs and couriers of the next week, and advice on where to wait."""
+"""Forecasts: the jobs and couriers of the next week, and advice on where to wait."""

@@ -9,12 +9,12 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import HOUR_US, SECOND, duration, micros, rounded_us, timestamp
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.model import FEWEST_JOBS, forecast
-from dispatcher.market.forecasts.state import ELSEWHERE, hour_number
 from dispatcher.market.rounds.surge import VALID_US, WITHOUT_JOB, outcome_of
+from dispatcher.market.state.demand import ELSEWHERE, MOVE, STAY, hour_number
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.travel.speeds import paces, travel_of
 from geo.positions.cells import AREA_RESOLUTION, area_cell, cell_at, cell_name, cells_at, centre_of
 from geo.units import Ints, from_e7, from_e7_array
@@ -22,16 +22,10 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
-MOVE, STAY = courier_pb.NUDGE_KIND_MOVE, courier_pb.NUDGE_KIND_STAY
 # The longest travel, and the least time that it must save, because nobody pays for it.
 REACH_S, LEAST_GAIN_S = 20 * 60, 2 * 60
 # So that advice shows no single person: the fewest jobs in a cell's history, and the step of its count of couriers.
 FEWEST_KNOWN_JOBS, COURIER_STEP = 10, 5
-
-
-def is_advice(nudge: courier_pb.Nudge) -> bool:
-    """Return whether a nudge is advice that the courier asked for."""
-    return nudge.kind in (MOVE, STAY)
 
 
 def advise(state: MarketState, command: commands.RequestAdvice, now_us: int, drafts: Drafts) -> str:

@@ -15,7 +15,7 @@ import numpy as np
 from scipy.special import gammaincc, gammaln, xlogy
 
 from dispatcher.core.times import HOUR_US, SECOND
-from dispatcher.market.forecasts.state import KEPT_HOURS, WEEK_HOURS, DemandHistory, Place, hour_number, hour_shift_us
+from dispatcher.market.state.demand import KEPT_HOURS, WEEK_HOURS, DemandHistory, Place, hour_number, hour_shift_us
 from geo.units import Floats, Ints
 
 # --- Jobs

@@ -7,9 +7,9 @@ from collections import defaultdict
 from dispatcher.core.errors import NotFound
 from dispatcher.core.formatting import shortened
 from dispatcher.core.times import SECOND, duration, span, timestamp
-from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.model import couriers_needed, forecast
-from dispatcher.market.forecasts.state import ELSEWHERE, Place
+from dispatcher.market.state.demand import ELSEWHERE, Place
+from dispatcher.market.state.market import MarketState
 from geo.positions.cells import cell_name, centre_of
 from geo.units import Floats
 from gig.v1 import oversight_service_pb2 as pb

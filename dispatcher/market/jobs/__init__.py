@@ -1,1 +1,1 @@
-"""The life of a job: stops and their schedule, quote, place, progress, proofs, cancellation and failure."""
+"""The life of a job: quote, placing, progress, proofs, cancellation and failure."""

@@ -7,11 +7,13 @@ from collections import deque
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import micros, occurred_time, occurred_us, timestamp
-from dispatcher.market.changes.state import drop_change, forget_courier
-from dispatcher.market.couriers import plans
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.engine.updates import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import NO_CAPACITY
+from dispatcher.market.job_model.loads import last_handover
+from dispatcher.market.job_model.stops import FIRST, LAST, progress_of, record_pickup
+from dispatcher.market.payments.settlement import Settling, holds_expenses
+from dispatcher.market.shared.conduct import record_conduct
+from dispatcher.market.shared.updates import (
     add_earnings,
     end_job,
     enqueue,
@@ -24,14 +26,11 @@ from dispatcher.market.engine.updates import (
     return_to_queue,
     update_plan_columns,
 )
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.estimates import follow_ready_time, reported_delay_us
-from dispatcher.market.jobs.lifecycle import NO_CAPACITY
-from dispatcher.market.jobs.loads import last_handover
-from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
-from dispatcher.market.payments.settlement import Settling, holds_expenses
-from dispatcher.market.reviews.apply import record_conduct
-from dispatcher.market.travel import etas, stop_times, travel_learning
+from dispatcher.market.state.changes import drop_change, forget_courier
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel import etas, plans, stop_times, travel_learning
+from dispatcher.market.travel.estimates import follow_ready_time, reported_delay_us
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb

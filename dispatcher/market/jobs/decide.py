@@ -10,17 +10,11 @@ from dispatcher.core.formatting import duration_text
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import DAY_US, SECOND, micros, set_time, span
-from dispatcher.market.clients.limits import check_open_jobs, check_open_quotes, within_free_cancellations
 from dispatcher.market.couriers.shifts import end_closing_shift
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_job, checked_again, job_of_client
-from dispatcher.market.jobs.estimates import estimate_arrival
-from dispatcher.market.jobs.lifecycle import Step, next_state, requeued
-from dispatcher.market.jobs.promises import promised_us, trip_of
-from dispatcher.market.jobs.readiness import pay_for_pickup_wait
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import Step, next_state, requeued
+from dispatcher.market.job_model.promises import promised_us, trip_of
+from dispatcher.market.job_model.stops import (
     FIRST,
     key_of,
     places_of,
@@ -32,12 +26,18 @@ from dispatcher.market.jobs.stops import (
     with_spec,
     with_stops,
 )
-from dispatcher.market.jobs.trips import check_length, check_price, fill_trip, served_part
+from dispatcher.market.jobs.readiness import pay_for_pickup_wait
+from dispatcher.market.reservations.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
-from dispatcher.market.scheduling.decide import end_with_terms, is_late, late_fee
-from dispatcher.market.scheduling.reservations import OPEN, next_look_us
+from dispatcher.market.shared.client_limits import check_open_jobs, check_open_quotes, within_free_cancellations
+from dispatcher.market.shared.job_checks import check_job, checked_again, job_of_client
+from dispatcher.market.shared.reservations import OPEN, next_look_us
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.estimates import estimate_arrival
 from dispatcher.market.travel.stop_times import fill_estimates
+from dispatcher.market.travel.trips import check_length, check_price, fill_trip, served_part
 from dispatcher.money import cancellation, ledger
 from dispatcher.money.prices import price_job, served_fare, waiting
 from dispatcher.money.pricing import PricingProblem, reprice

@@ -7,19 +7,12 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
 from dispatcher.market.changes.follow_ups import REASON, draft_follow_up, may_follow_up
-from dispatcher.market.couriers.plan_repair import keep_plan_valid
 from dispatcher.market.couriers.shifts import end_closing_shift
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_stop_number, held_job
-from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
-from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
-from dispatcher.market.jobs.loads import last_handover, part_of_courier
-from dispatcher.market.jobs.promises import trip_of
-from dispatcher.market.jobs.proofs import check_proof
-from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import PROGRESS_STEPS, Step, next_state, release
+from dispatcher.market.job_model.loads import last_handover, part_of_courier
+from dispatcher.market.job_model.promises import trip_of
+from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     is_open,
@@ -31,8 +24,15 @@ from dispatcher.market.jobs.stops import (
     stop_text,
     trip_begun_us,
 )
+from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
+from dispatcher.market.jobs.plan_repair import keep_plan_valid
+from dispatcher.market.jobs.proofs import check_proof
+from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
 from dispatcher.market.payments.evidence import trail_of
-from dispatcher.market.reviews.plausibility import facts, flag_progress
+from dispatcher.market.shared.job_checks import check_stop_number, held_job
+from dispatcher.market.shared.plausibility import facts, flag_progress
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import travel_learning
 from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence

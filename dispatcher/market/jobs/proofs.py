@@ -7,11 +7,11 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.times import timestamp
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.checks import check_stop_number, job_aboard
-from dispatcher.market.jobs.lifecycle import HELD, UNASSIGNED
-from dispatcher.market.jobs.stops import FIRST, LAST, is_open, proof_of, stop_text
+from dispatcher.market.job_model.lifecycle import HELD, UNASSIGNED
+from dispatcher.market.job_model.stops import FIRST, LAST, is_open, proof_of, stop_text
+from dispatcher.market.shared.job_checks import check_stop_number, job_aboard
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 

@@ -8,11 +8,20 @@ from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.changes.plans import changed_plan
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import FIRST, StopKey, is_open, key_of, plan_stop, progress_of, ready_us, wanted_us
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    StopKey,
+    is_open,
+    key_of,
+    plan_stop,
+    progress_of,
+    ready_us,
+    wanted_us,
+)
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
 from dispatcher.money.prices import WAITING
 from dispatcher.money.tariffs import tariff_for
 from gig.v1 import job_pb2 as job_pb

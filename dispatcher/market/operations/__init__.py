@@ -1,1 +1,1 @@
-"""What operators do: assign, cancel, refund, pause, admit couriers, set policy and zones, and erase people."""
+"""What operators do: assign, correct, cancel, refund, pause, and set policy and zones."""

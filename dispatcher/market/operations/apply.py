@@ -1,19 +1,16 @@
-"""Apply events about the interventions of operators, the whole market, and personal data."""
+"""Apply events about the interventions of operators, the policy and the zones."""
 
 from __future__ import annotations
 
-from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import DAY_US, micros, span
-from dispatcher.market.couriers.state import next_notice_us
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.quarantine import release
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.engine.updates import keep_from_courier, push_period, update_plan_columns
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.rounds.state import job_rows, update_zone_columns
-from dispatcher.market.scheduling.apply import push_series
-from dispatcher.market.scheduling.reservations import reschedule
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.series.apply import push_series
+from dispatcher.market.shared.reservations import reschedule
+from dispatcher.market.shared.updates import keep_from_courier, push_period, release, update_plan_columns
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rounds import job_rows, update_zone_columns
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.surge import SurgeField
 from geo.zones.geojson import zones_of_log
@@ -68,25 +65,6 @@ def ended_job_changed(state: MarketState, event: Event) -> None:
     job = state.jobs.get(changed.job_id)
     if job is not None:
         job.CopyFrom(changed)
-
-
-def courier_admitted(state: MarketState, event: Event) -> None:
-    admission = copied(event.courier_admitted.admission)
-    state.admissions[admission.courier_id] = admission
-    _push_notice(state, admission.courier_id)
-
-
-def documents_expiring(state: MarketState, event: Event) -> None:
-    courier_id = event.documents_expiring.courier_id
-    state.admissions[courier_id].notice_time.CopyFrom(event.time)
-    _push_notice(state, courier_id)
-
-
-def _push_notice(state: MarketState, courier_id: str) -> None:
-    """Schedule the courier's next notice about documents that expire."""
-    at_us = next_notice_us(state.admissions[courier_id])
-    if at_us is not None:
-        state.push_due(at_us, Due.DOCUMENT, courier_id)
 
 
 def intake_paused(state: MarketState, event: Event) -> None:
@@ -209,39 +187,3 @@ def policy_announced(state: MarketState, event: Event) -> None:
         operator_id=body.operator_id,
     )
     state.push_due(micros(body.effective_time), Due.POLICY, "announced")
-
-
-# --- Personal data
-
-
-def profile_set(state: MarketState, event: Event) -> None:
-    """Keep the profile, unless it is empty or its person is erased."""
-    profile = event.profile_set.profile
-    has_content = any(field.name != "person_id" for field, _ in profile.ListFields())
-    if has_content and not PSEUDONYM.fullmatch(profile.person_id):
-        state.profiles[profile.person_id] = copied(profile)
-    else:
-        state.profiles.pop(profile.person_id, None)
-
-
-def data_accessed(state: MarketState, event: Event) -> None:
-    """Change nothing: the record is for the person whose data was read."""
-
-
-def erasure_postponed(state: MarketState, event: Event) -> None:
-    state.postponed_erasures[event.erasure_postponed.person_id] = copied(event.erasure_postponed)
-
-
-def person_erased(state: MarketState, event: Event) -> None:
-    """Remember whose sanctions and blocks the pseudonym holds. The erasure itself rewrites the log."""
-    state.former.add(event.person_erased.person_key, event.person_erased.pseudonym)
-
-
-def erasure_completed(state: MarketState, event: Event) -> None:
-    """End the person's sessions. Keep the result, in case the request is repeated."""
-    body = event.erasure_completed
-    state.former.add(body.person_key, body.pseudonym)
-    state.postponed_erasures.pop(body.pseudonym, None)
-    for device_id in state.access.ids_of(body.pseudonym):
-        state.access.remove(device_id)
-    state.erasures[body.pseudonym] = (body.events, state.time_us)

@@ -9,21 +9,22 @@ from dispatcher.core.errors import DispatchError, InvalidField, WrongState
 from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_span
-from dispatcher.market.couriers.decide import accept, working_courier
-from dispatcher.market.couriers.plan_checks import CAPACITY, Plan, PlanProblem, most_jobs, plan_with
-from dispatcher.market.couriers.plans import left_us, route_metres
+from dispatcher.market.couriers.decide import working_courier
 from dispatcher.market.couriers.shifts import close_shift, release_work
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import ended_job
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import Step, next_state, release
+from dispatcher.market.job_model.stops import FIRST, key_of, point_of
 from dispatcher.market.jobs.decide import place_again
-from dispatcher.market.jobs.lifecycle import Step, next_state, release
-from dispatcher.market.jobs.stops import FIRST, key_of, point_of
-from dispatcher.market.operations.decide import AGREED_WITH_OPERATOR, BY_OPERATOR, about_job, record, record_for_asked
-from dispatcher.market.rounds.offers import fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
-from dispatcher.market.scheduling.reservation_steps import reserve_by_hand, take_reservation
-from dispatcher.market.scheduling.reservations import is_reserved
+from dispatcher.market.operations.decide import about_job, record_for_asked
+from dispatcher.market.reservations.steps import reserve_by_hand, take_reservation
+from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
+from dispatcher.market.rounds.plan_checks import CAPACITY, Plan, PlanProblem, most_jobs, plan_with
+from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, record
+from dispatcher.market.shared.job_checks import ended_job
+from dispatcher.market.shared.reservations import is_reserved
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.plans import left_us, route_metres
 from dispatcher.money.prices import remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -7,16 +7,17 @@ from typing import Any
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import DAY_US, micros, timestamp
-from dispatcher.market.clients.limits import limits_holder
 from dispatcher.market.couriers.shifts import end_closing_shift
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_at_most, ended_job
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import Step, next_state
 from dispatcher.market.jobs.decide import draft_cancellation, draft_failure
-from dispatcher.market.jobs.lifecycle import Step, next_state
 from dispatcher.market.operations.apply import CORRECTABLE_US
 from dispatcher.market.rounds.offers import open_offers
+from dispatcher.market.shared.client_limits import limits_holder
+from dispatcher.market.shared.interventions import BY_OPERATOR, record
+from dispatcher.market.shared.job_checks import check_at_most, ended_job
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import ledger
 from dispatcher.money.cancellation import Finding
 from gig.v1 import events_pb2 as events_pb
@@ -26,37 +27,6 @@ from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
 # --- Records of interventions
-
-BY_OPERATOR = "an operator decided it"
-AGREED_WITH_OPERATOR = "the courier agreed with an operator"
-
-
-def check_reason(command: commands.Intervention) -> None:
-    """Raise InvalidField if the reason is blank."""
-    if not command.reason.strip():
-        raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
-
-
-def record(
-    drafts: Drafts,
-    kind: pb.InterventionKind,
-    command: commands.Intervention,
-    postings: types_pb.Postings | None = None,
-    **about: Any,
-) -> str:
-    """Draft the record of an intervention, before the events of its effects. Return the id of the decision.
-
-    ``about``: fields of pb.Intervention. Raise InvalidField if the reason is blank.
-    """
-    check_reason(command)
-    intervention = pb.Intervention(kind=kind, reason=command.reason, **about)
-    event = drafts.add(
-        operator_acted=events_pb.OperatorActed(
-            operator_id=command.operator_id, intervention=intervention, postings=postings
-        )
-    )
-    event.operator_acted.decision_id = drafts.new_id("intervention", event)
-    return event.operator_acted.decision_id
 
 
 def record_for_asked(

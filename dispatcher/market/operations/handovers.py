@@ -13,16 +13,12 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.changes.jobs import courier_position, has_deadline
-from dispatcher.market.changes.state import drop_change, forget_courier
-from dispatcher.market.couriers.disclosure import is_near_home
 from dispatcher.market.couriers.shifts import end_closing_shift
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.loads import MOST_NUMBER, last_handover, part_of_courier, stops_ended, with_handover
-from dispatcher.market.jobs.progress import job_floor
-from dispatcher.market.jobs.promises import trip_of
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.loads import MOST_NUMBER, last_handover, part_of_courier, stops_ended, with_handover
+from dispatcher.market.job_model.promises import trip_of
+from dispatcher.market.job_model.stops import (
     LAST,
     SAME_PLACE_M,
     StopKey,
@@ -33,12 +29,17 @@ from dispatcher.market.jobs.stops import (
     plan_stop,
     point_of,
 )
-from dispatcher.market.jobs.trips import driven_since_last_stop, fill_trip
+from dispatcher.market.jobs.progress import job_floor
 from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
-from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record
-from dispatcher.market.payments.cash import cash_due
+from dispatcher.market.operations.decide import about_job
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.rounds.offers import withdrawal
+from dispatcher.market.shared.interventions import BY_OPERATOR, record
+from dispatcher.market.state.changes import drop_change, forget_courier
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.disclosure import is_near_home
+from dispatcher.market.travel.trips import driven_since_last_stop, fill_trip
 from dispatcher.money import ledger
 from dispatcher.money.prices import CARRIED_OVER, Served, append_line, applied_surge, price_job, prorated, set_prices
 from geo.travel.models import one_great_circle_m

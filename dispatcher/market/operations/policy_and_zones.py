@@ -8,12 +8,12 @@ from dispatcher.core.formatting import long_duration_text
 from dispatcher.core.messages import copied
 from dispatcher.core.time_zones import rules_of
 from dispatcher.core.times import SECOND, micros, span, timestamp
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.checks import check_at_most
-from dispatcher.market.jobs.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
+from dispatcher.market.job_model.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
+from dispatcher.market.reservations.decide import end_with_terms
 from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.scheduling.decide import end_with_terms
+from dispatcher.market.shared.job_checks import check_at_most
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.roads import check_roads
 from dispatcher.policy.defaults import fill_in
 from geo.zones.documents import ZoneError

@@ -8,13 +8,9 @@ from dispatcher.core.formatting import moment_text
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import STEPS, micros, span, timestamp
-from dispatcher.market.couriers.resumption import GIVING_UP, can_return, prepare_report
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_at_most, check_stop_number, ended_job
-from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import post_cash
+from dispatcher.market.job_model.stops import (
     FIRST,
     StopKey,
     is_open,
@@ -24,8 +20,13 @@ from dispatcher.market.jobs.stops import (
     reported_stop,
     stop_numbers,
 )
-from dispatcher.market.operations.decide import about_job, check_reason, record
-from dispatcher.market.payments.cash import post_cash
+from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
+from dispatcher.market.jobs.resumption import GIVING_UP, can_return, prepare_report
+from dispatcher.market.operations.decide import about_job
+from dispatcher.market.shared.interventions import check_reason, record
+from dispatcher.market.shared.job_checks import check_at_most, check_stop_number, ended_job
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import ledger
 from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb

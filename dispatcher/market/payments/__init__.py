@@ -1,1 +1,1 @@
-"""Payments: evidence, held pay, cash, accounts, tips and expenses."""
+"""Payments: evidence, held pay, accounts, tips and expenses."""

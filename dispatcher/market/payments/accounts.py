@@ -8,12 +8,12 @@ from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
 from dispatcher.core.times import timestamp
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import LAST, StopKey, is_open, keys_of
-from dispatcher.market.operations.decide import record
-from dispatcher.market.payments.cash import Report, add_cash
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import Report, add_cash
+from dispatcher.market.job_model.stops import LAST, StopKey, is_open, keys_of
+from dispatcher.market.shared.interventions import record
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import accounts
 from dispatcher.money.months import month_of, sign_of
 from gig.v1 import courier_service_pb2 as courier_pb

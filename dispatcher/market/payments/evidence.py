@@ -13,10 +13,10 @@ import numpy as np
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
-from dispatcher.market.couriers.positions import Phones, area_cells
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.loads import part_of_courier
-from dispatcher.market.jobs.stops import FIRST, progress_of
+from dispatcher.market.job_model.loads import part_of_courier
+from dispatcher.market.job_model.stops import FIRST, progress_of
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import model_mps, pace
 from dispatcher.policy.defaults import late_report_rule
@@ -63,7 +63,7 @@ def trail_of(state: MarketState, courier_id: str, since_us: int = 0) -> Sighting
 class JobTrail:
     """The positions of a job's courier during this shift, compared with the job's stops.
 
-    Stops have the numbers of dispatcher.market.jobs.stops. Times are market time in microseconds.
+    Stops have the numbers of dispatcher.market.job_model.stops. Times are market time in microseconds.
     """
 
     def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from dispatcher.core import commands, money
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.checks import ended_job
-from dispatcher.market.reviews.plausibility import draft_flag
-from dispatcher.market.reviews.procedure import open_review
+from dispatcher.market.shared.job_checks import ended_job
+from dispatcher.market.shared.plausibility import draft_flag
+from dispatcher.market.shared.review_procedure import open_review
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

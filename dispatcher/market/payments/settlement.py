@@ -11,12 +11,12 @@ from math import ceil
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.loads import part_of_courier
-from dispatcher.market.jobs.stops import FIRST, LAST, progress_of
+from dispatcher.market.job_model.loads import part_of_courier
+from dispatcher.market.job_model.stops import FIRST, LAST, progress_of
 from dispatcher.market.payments.evidence import TRAIL_GAP_US, Finding, JobTrail, time_away_us
 from dispatcher.market.payments.holds import Hold, draft_hold
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
 from dispatcher.money.prices import Waiting
 from dispatcher.money.tariffs import BASIS_POINTS, rounded, tariff_for

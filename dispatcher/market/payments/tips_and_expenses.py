@@ -6,10 +6,10 @@ from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.formatting import choice_text, duration_text
 from dispatcher.core.times import known_end_us, span, timestamp
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import ended_job, job_aboard
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.shared.job_checks import ended_job, job_aboard
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import MOST
 from dispatcher.policy.defaults import expense_window_us

@@ -7,17 +7,18 @@ from collections.abc import Collection, Iterator, Mapping
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
-from dispatcher.market.clients import limits
-from dispatcher.market.couriers import disclosure, lost_contact
+from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine import quarantine
 from dispatcher.market.engine.market import Market
-from dispatcher.market.engine.state import ClosedOffer
+from dispatcher.market.job_model.promises import patient_until_us
+from dispatcher.market.job_model.stops import Visit, wanted_us
 from dispatcher.market.jobs import proofs
-from dispatcher.market.jobs.promises import patient_until_us
-from dispatcher.market.jobs.stops import Visit, wanted_us
 from dispatcher.market.operations import assignments
 from dispatcher.market.rounds import waits
-from dispatcher.market.scheduling import reservations
+from dispatcher.market.shared import client_limits as limits
+from dispatcher.market.shared import reservations
+from dispatcher.market.state.market import ClosedOffer
+from dispatcher.market.travel import disclosure
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb

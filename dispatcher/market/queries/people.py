@@ -12,14 +12,14 @@ import numpy as np
 from dispatcher.core import money
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import micros
-from dispatcher.market.access import decide as access
-from dispatcher.market.clients.limits import limits_holder, limits_of, open_job_count
-from dispatcher.market.couriers import state as courier_state
-from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.market import Market
-from dispatcher.market.operations import personal_data
-from dispatcher.market.operations.profiles import profile_of
-from dispatcher.market.reviews.state import Account
+from dispatcher.market.people import devices as access
+from dispatcher.market.people import personal_data
+from dispatcher.market.people.profiles import profile_of
+from dispatcher.market.shared.client_limits import limits_holder, limits_of, open_job_count
+from dispatcher.market.state import couriers as courier_state
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.standing import Account
 from dispatcher.policy.defaults import late_report_rule
 from geo.units import Ints
 from gig.v1 import access_service_pb2 as access_pb

@@ -5,10 +5,10 @@ from __future__ import annotations
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.times import micros
-from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.market import Market
 from dispatcher.market.forecasts.week import week_ahead
-from dispatcher.market.jobs import checks
+from dispatcher.market.shared import job_checks as checks
+from dispatcher.market.state.zone_queue import ZoneQueue
 from dispatcher.money.surge import SurgeField
 from geo.travel.models import TravelTime
 from geo.zones.zone_set import ZoneSet

@@ -6,11 +6,10 @@ from dataclasses import replace
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.procedure import opinions_needed
-from dispatcher.market.reviews.standing import required_change
-from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account
+from dispatcher.market.shared.conduct import record_conduct
+from dispatcher.market.shared.review_procedure import opinions_needed
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.standing import Account
 from dispatcher.money.ledger import EXPENSE
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -50,22 +49,6 @@ def rating_revised(state: MarketState, event: Event) -> None:
 
 def _rating_book(state: MarketState, rating: rating_pb.Rating) -> RatingBook:
     return state.ratings_of_couriers if rating.rater == job_pb.ACTOR_CLIENT else state.ratings_of_clients
-
-
-def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
-    """Add to a courier's conduct counts, and record whether a standing rule applies now."""
-    if not state.standing_rules:
-        return
-    account = state.accounts.get(person_id, GOOD_ACCOUNT)
-    half_life_s = state.score_rules.half_life_s
-    conduct = account.conduct.with_one_more(state.time_us / SECOND, half_life_s, **counts)
-    state.accounts[person_id] = replace(account, conduct=conduct)
-    found = required_change(state, person_id)
-    if found is None:
-        state.found.pop(person_id, None)
-    else:
-        state.found[person_id] = found
-        state.push_due(state.time_us, Due.STANDING, person_id)
 
 
 def standing_changed(state: MarketState, event: Event) -> None:

@@ -9,12 +9,12 @@ from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.ids import deciders, set_deciders
 from dispatcher.core.redaction import people_in
 from dispatcher.core.times import micros
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.plausibility import find_flag_review
-from dispatcher.market.reviews.procedure import LONGEST_STATEMENTS, fits_statement, open_review
 from dispatcher.market.reviews.standing import change_standing_by_human
-from dispatcher.market.reviews.state import Account, level_of
+from dispatcher.market.shared.plausibility import find_flag_review
+from dispatcher.market.shared.review_procedure import LONGEST_STATEMENTS, fits_statement, open_review
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.standing import Account, level_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb

@@ -10,12 +10,12 @@ from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.ids import deciders, set_deciders
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
 from dispatcher.market.payments.holds import fill_release
-from dispatcher.market.reviews.procedure import holds_money, is_party, jobs_of, opinions_needed, people_of
 from dispatcher.market.reviews.standing import change_standing_by_human
-from dispatcher.market.reviews.state import level_of
+from dispatcher.market.shared.review_procedure import holds_money, is_party, jobs_of, opinions_needed, people_of
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.standing import level_of
 from dispatcher.money import ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

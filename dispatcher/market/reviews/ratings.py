@@ -7,12 +7,12 @@ from dispatcher.core.complete import check_same_members
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.messages import copied, named_value, value_name
 from dispatcher.core.times import SECOND, known_end_us, micros, span, timestamp
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import ended_job
-from dispatcher.market.jobs.stops import trip_begun_us, wanted_us
-from dispatcher.market.reviews.procedure import open_review
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import trip_begun_us, wanted_us
+from dispatcher.market.shared.job_checks import ended_job
+from dispatcher.market.shared.review_procedure import open_review
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb

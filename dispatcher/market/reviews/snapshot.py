@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from dispatcher.core.times import SECOND, micros, rounded_us, timestamp
-from dispatcher.market.reviews.state import Account, level_of
+from dispatcher.market.state.standing import Account, level_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as pb
 from ratings.book import Rated, Rater, RatingBook

@@ -4,58 +4,23 @@ from __future__ import annotations
 
 from dispatcher.core import commands
 from dispatcher.core.complete import complete
-from dispatcher.core.messages import named_value
-from dispatcher.core.times import SECOND, span, timestamp
-from dispatcher.explain.languages import ENGLISH, N_, Language
-from dispatcher.explain.wording.quantities import quantity
+from dispatcher.core.times import span, timestamp
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import quantity
 from dispatcher.market.couriers import decide as couriers
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.procedure import open_review
-from dispatcher.market.reviews.state import Account, cause_of, level_of
+from dispatcher.market.shared.review_procedure import open_review
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.standing import cause_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from ratings.standing import Breach, Level, StandingCause, breaches
+from ratings.standing import StandingCause
 
-# --- Findings of rules
-
-
-def required_change(state: MarketState, person_id: str) -> rating_pb.StandingChange | None:
-    """Return the change of standing that the rules require now, or None.
-
-    Rules can only put an account on watch or under review. They never ease a level that a human has set.
-    """
-    account = state.account(person_id)
-    if account.level >= Level.UNDER_REVIEW:
-        return None
-    found = _breach(state, person_id, account)
-    wanted = found.rule.level if found is not None else Level.GOOD
-    if wanted == account.level or (wanted < account.level and account.is_set_by_human):
-        return None
-    change = rating_pb.StandingChange(
-        person_id=person_id, before=level_of(account.level), after=level_of(wanted), policy_version=state.policy.version
-    )
-    if found is not None:
-        change.rule = found.rule.name
-        change.cause = named_value(policy_pb.StandingCause, found.rule.cause.name)
-        change.value, change.threshold, change.count = found.value, found.rule.threshold, found.count
-    else:
-        change.reason = "no rule applies any longer"
-    return change
-
-
-def _breach(state: MarketState, person_id: str, account: Account) -> Breach | None:
-    """Return the most severe breach of a rule, or None. In a tie, the first rule wins."""
-    book = state.ratings_of_couriers
-    rated = book.rated.get(person_id)
-    fresh = (rated.ratings if rated is not None else 0) - account.ratings_judged
-    score = book.score(person_id, state.time_us / SECOND, state.score_rules)
-    found = breaches(state.standing_rules, score, fresh, account.conduct)
-    return max(found, key=lambda breach: breach.rule.level) if found else None
+# --- Sentences about findings
 
 
 def rule_sentence(change: rating_pb.StandingChange, language: Language = ENGLISH) -> str:

@@ -6,10 +6,11 @@ from itertools import takewhile
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span
-from dispatcher.market.couriers import plans
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.state import ClosedOffer, MarketState
-from dispatcher.market.engine.updates import (
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import FIRST, key_of
+from dispatcher.market.rounds.offers import other_offers, with_plan
+from dispatcher.market.shared.conduct import record_conduct
+from dispatcher.market.shared.updates import (
     count_distance_so_far,
     exclude_courier,
     job_to_change,
@@ -18,12 +19,10 @@ from dispatcher.market.engine.updates import (
     return_to_queue,
     update_plan_columns,
 )
-from dispatcher.market.forecasts.advice import is_advice
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import FIRST, key_of
-from dispatcher.market.reviews.apply import record_conduct
-from dispatcher.market.rounds.offers import other_offers, with_plan
-from dispatcher.market.travel import etas
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.demand import is_advice
+from dispatcher.market.state.market import ClosedOffer, MarketState
+from dispatcher.market.travel import etas, plans
 from dispatcher.money.surge import field_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -12,13 +12,13 @@ import numpy as np
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, span
-from dispatcher.market.clients.limits import FORGIVEN_CANCELLATIONS, unbacked_jobs
-from dispatcher.market.couriers.disclosure import seen_by_anyone
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.checks import check_zones
-from dispatcher.market.jobs.loads import ONE_PARCEL, ONE_PERSON
+from dispatcher.market.job_model.loads import ONE_PARCEL, ONE_PERSON
+from dispatcher.market.shared.client_limits import FORGIVEN_CANCELLATIONS, unbacked_jobs
+from dispatcher.market.shared.job_checks import check_zones
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.set_aside import NOTHING, SetAside
+from dispatcher.market.travel.disclosure import seen_by_anyone
 from dispatcher.market.travel.speeds import paces
 from dispatcher.money.tariffs import tariff_for
 from geo.positions.cells import cell_at, cells_at, centre_of, radius_m

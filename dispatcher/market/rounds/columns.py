@@ -9,12 +9,12 @@ from typing import Any
 import numpy as np
 
 from dispatcher.core.times import SECOND
-from dispatcher.market.couriers import plans as plan
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.couriers.state import NOWHERE, OPEN_ENDED
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import NEVER
-from dispatcher.market.rounds.state import INTEGER_COLUMNS, QueuedJob, QueuedStop
+from dispatcher.market.job_model.stops import NEVER
+from dispatcher.market.state.couriers import NOWHERE, OPEN_ENDED
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rounds import INTEGER_COLUMNS, QueuedJob, QueuedStop
+from dispatcher.market.travel import plans as plan
 from dispatcher.market.travel.speeds import paces, profiles
 from geo.units import Floats, Ints, from_e7_array, whole_columns
 from matching.filters.registry import EligibilityFilter

@@ -12,19 +12,19 @@ import numpy as np
 
 from dispatcher.core.plugins import Plugin
 from dispatcher.core.times import DAY_US, SECOND, span, timestamp
-from dispatcher.market.clients.limits import yielding_jobs
-from dispatcher.market.couriers.plan_checks import basis_changed
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import key_of
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import key_of
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, pickup_query, withdrawal
+from dispatcher.market.rounds.plan_checks import basis_changed
 from dispatcher.market.rounds.problem import Round, problem_of, revisable, supply, with_offered, with_overdue
-from dispatcher.market.rounds.state import QueuedJob
+from dispatcher.market.shared.client_limits import yielding_jobs
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rounds import QueuedJob
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb

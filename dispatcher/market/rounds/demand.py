@@ -8,11 +8,11 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from dispatcher.core.times import micros, span
-from dispatcher.market.clients.state import Group
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.promises import last_chance_us
-from dispatcher.market.rounds.state import QueuedJob, vehicle_mask
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.promises import last_chance_us
+from dispatcher.market.state.clients import Group
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rounds import QueuedJob, vehicle_mask
 from gig.v1 import job_pb2 as job_pb
 
 

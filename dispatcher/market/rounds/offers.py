@@ -9,13 +9,17 @@ import numpy as np
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.loads import largest_load
-from dispatcher.market.jobs.schedule import schedule
-from dispatcher.market.jobs.stops import FIRST, is_expected, keys_of, plan_stop, ready_us, stops_of
-from dispatcher.market.payments.cash import cash_due
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.loads import largest_load
+from dispatcher.market.job_model.schedule import schedule
+from dispatcher.market.job_model.stops import FIRST, is_expected, keys_of, plan_stop, ready_us, stops_of
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.shared.queue_rules import leave_zone_queues
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.etas import fill_accepted_times
 from dispatcher.market.travel.roads import courier_legs_us, routed_pickup
 from dispatcher.market.travel.speeds import profile_of
 from dispatcher.money.prices import surge_of
@@ -308,3 +312,16 @@ def join(events: Sequence[events_pb.Event]) -> None:
 def taken(offer: offer_pb.Offer) -> events_pb.OfferAnswered:
     """Return the event that closes an offer because another courier of the wave has accepted."""
     return answered(offer, courier_pb.OFFER_OUTCOME_TAKEN, "another courier accepted first")
+
+
+def accept(
+    state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts
+) -> events_pb.OfferAnswered:
+    """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
+    answer = drafts.add().offer_answered
+    fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
+    # The arrival of a former courier at the pickup says nothing about this one.
+    if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
+        fill_accepted_times(answer, state, offer, now_us)
+    leave_zone_queues(state, offer.courier_id, "took a job", drafts)
+    return answer

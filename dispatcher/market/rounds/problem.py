@@ -12,13 +12,13 @@ import numpy as np
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.times import SECOND, span
-from dispatcher.market.couriers.plans import left_us, overdue_stop
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import MOST_STOPS, StopKey
+from dispatcher.market.job_model.stops import MOST_STOPS, StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
-from dispatcher.market.rounds.state import QueuedJob, job_row
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rounds import QueuedJob, job_row
+from dispatcher.market.state.set_aside import NOTHING, SetAside
+from dispatcher.market.travel.plans import left_us, overdue_stop
 from dispatcher.policy.defaults import widest_reach_us
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb

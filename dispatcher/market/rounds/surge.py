@@ -11,15 +11,15 @@ import numpy as np
 from dispatcher.core.formatting import time_text
 from dispatcher.core.plugins import PluginError
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, span, timestamp
-from dispatcher.market.clients.limits import unbacked_jobs
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.drafts import Drafts
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import FIRST, places_of
+from dispatcher.market.job_model.stops import FIRST, places_of
 from dispatcher.market.rounds.demand import demand
 from dispatcher.market.rounds.offers import spare_couriers
 from dispatcher.market.rounds.repositioning import AdviceProblem, checked_advice, towards_surge
+from dispatcher.market.shared.client_limits import unbacked_jobs
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.market.travel.speeds import paces
 from dispatcher.money.prices import Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, SCALE, counted, tick

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.market.engine.set_aside import SetAside
-from dispatcher.market.engine.state import MarketState
 from dispatcher.market.rounds.decide import chosen_edges, revised_offers, still_possible, wave_edges, withdrawn
 from dispatcher.market.rounds.offers import fill_alternatives, fill_offer
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.set_aside import SetAside
 from gig.v1 import offer_pb2 as offer_pb
 from matching.solve.assignment import Assignment
 

@@ -8,18 +8,18 @@ from dataclasses import dataclass, field, replace
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
-from dispatcher.explain.languages import N_, Language
-from dispatcher.market.clients.limits import yielding_jobs
-from dispatcher.market.couriers.disclosure import coarse_couriers
-from dispatcher.market.couriers.plans import left_us, overdue_stop
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.set_aside import SetAside
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import NEVER, key_of, stop_text
+from dispatcher.languages import N_, Language
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import NEVER, key_of, stop_text
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import problem_of, revisable, supply, with_overdue
-from dispatcher.market.rounds.state import job_row
+from dispatcher.market.shared.client_limits import yielding_jobs
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rounds import job_row
+from dispatcher.market.state.set_aside import SetAside
+from dispatcher.market.travel.disclosure import coarse_couriers
+from dispatcher.market.travel.plans import left_us, overdue_stop
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.filters.registry import FILTERS, EligibilityFilter

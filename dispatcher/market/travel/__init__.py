@@ -1,1 +1,1 @@
-"""Travel times: the market's model, what it learns, and the ETAs that clients see."""
+"""Distances and times: trips, roads, plans, ETAs, and which position a client may see."""

@@ -12,13 +12,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import SECOND, rounded_us, set_time, timestamp
-from dispatcher.market.couriers import plans
-from dispatcher.market.couriers.disclosure import disclosed
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.promises import promise_us
-from dispatcher.market.jobs.schedule import driving_us, schedule
-from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
-from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, has_ordered_time, key_of, plan_stop, progress_of
+from dispatcher.market.job_model.promises import promise_us
+from dispatcher.market.job_model.schedule import driving_us, schedule
+from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, has_ordered_time, key_of, plan_stop, progress_of
+from dispatcher.market.state.jobs import MOST_SPARE_S, open_stops
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel import plans
+from dispatcher.market.travel.disclosure import disclosed
 from dispatcher.market.travel.speeds import pace_of, travel_of
 from dispatcher.market.travel.stop_times import expected_visit
 from geo.units import Point

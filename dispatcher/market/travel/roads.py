@@ -10,9 +10,9 @@ from typing import NamedTuple
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shortened
 from dispatcher.core.times import LONGEST_US, SECOND
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.schedule import driving_us, paced_us
-from dispatcher.market.jobs.stops import FIRST, field_of, legs_of, places_of, point_of, stop_numbers, visits_of
+from dispatcher.market.job_model.schedule import driving_us, paced_us
+from dispatcher.market.job_model.stops import FIRST, field_of, legs_of, places_of, point_of, stop_numbers, visits_of
+from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import PROFILES, pace_of, profile_of, travel_of
 from dispatcher.policy.defaults import street_distance_m
 from geo.travel.models import PROFILE_MPS, Profile

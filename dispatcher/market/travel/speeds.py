@@ -10,8 +10,8 @@ from __future__ import annotations
 import numpy as np
 
 from dispatcher.core.times import SECOND
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.rounds.state import vehicle_mask
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rounds import vehicle_mask
 from geo.travel.learned import LearnedTravel
 from geo.travel.models import PROFILE_MPS, Planar, Profile, StraightLine, TravelTime
 from geo.travel.roads.model import by_profile, uses_roads

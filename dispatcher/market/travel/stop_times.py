@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, micros, set_time, span
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.promises import trip_of
-from dispatcher.market.jobs.stops import (
+from dispatcher.market.job_model.promises import trip_of
+from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     Visit,
@@ -20,6 +19,7 @@ from dispatcher.market.jobs.stops import (
     ready_us,
     visits_of,
 )
+from dispatcher.market.state.market import MarketState
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
 from geo.units import Point

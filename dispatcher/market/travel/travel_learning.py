@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from dispatcher.core.complete import complete
 from dispatcher.core.times import SECOND, micros, rounded_us
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import has_ordered_time, is_estimated, places_of, point_of, progress_of, ready_us
+from dispatcher.market.job_model.stops import has_ordered_time, is_estimated, places_of, point_of, progress_of, ready_us
+from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import pace_of, profile_of
 from geo.travel.learned import LearnedTravel
 from geo.travel.models import local_hour, one_great_circle_m

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from dispatcher.market.jobs.stops import places_of
+from dispatcher.market.job_model.stops import places_of
 from gig.v1 import job_pb2 as job_pb
 from load_tests.load.people.audit import AckLog
 from load_tests.load.people.clock import MarketClock

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from dispatcher.explain.languages import CODES, preferred_code
+from dispatcher.languages import CODES, preferred_code
 from services.cli.failures import USAGE, fail
 
 Language = Annotated[

@@ -18,8 +18,8 @@ from rich.table import Table
 from dispatcher.core.formatting import plural
 from dispatcher.log.files import LogFileError, read_log
 from dispatcher.market import queries
-from dispatcher.market.travel.logged_trips import trips_of_log
-from dispatcher.market.travel.travel_models import travel_model
+from dispatcher.market.queries.logged_trips import trips_of_log
+from dispatcher.market.state.travel_models import travel_model
 from geo.travel.evaluation import (
     Trips,
     errors,

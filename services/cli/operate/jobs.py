@@ -16,8 +16,8 @@ from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.explain.sentences import estimated_trip
-from dispatcher.market.jobs.loads import MOST_NUMBER
-from dispatcher.market.jobs.stops import is_estimated, is_expected, ready_us, stops_of
+from dispatcher.market.job_model.loads import MOST_NUMBER
+from dispatcher.market.job_model.stops import is_estimated, is_expected, ready_us, stops_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb

@@ -12,7 +12,7 @@ from rich.table import Column, Table
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, moment_text, plural
 from dispatcher.core.times import micros
-from dispatcher.market.reviews.procedure import holds_money, kind_text
+from dispatcher.market.shared.review_procedure import holds_money, kind_text
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.cli import options

@@ -16,7 +16,7 @@ from rich.table import Table
 from dispatcher.core.formatting import plural
 from dispatcher.core.messages import value_name
 from dispatcher.log.ownership import hold_market
-from dispatcher.log.upgrade.database import upgrade_log
+from dispatcher.log.upgrading import upgrade_log
 from gig.v1 import types_pb2 as types_pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail

@@ -23,9 +23,9 @@ from services.calls.call import Call
 from services.calls.errors import FailedCall
 from services.calls.worker import ClosedOutbox, Outbox
 from services.cluster.bus import subjects
+from services.cluster.bus.directory import NatsDirectory
 from services.cluster.bus.presence import Peers, Processes, began_again
 from services.cluster.bus.sending import BusMetrics, Sender, Traffic
-from services.cluster.directory import NatsDirectory
 
 # --- One call or stream
 

@@ -20,12 +20,12 @@ from services.calls.call import Call
 from services.calls.worker import Outbox
 from services.cluster.bus import subjects
 from services.cluster.bus.control import Handler, receive_commands
+from services.cluster.bus.directory import NatsDirectory
 from services.cluster.bus.edge_side import EdgeSide, OutgoingConnection
 from services.cluster.bus.live import RemoteLiveMarket
 from services.cluster.bus.presence import EVERY_S, Heartbeat, presence_of
 from services.cluster.bus.sending import BusMetrics, Traffic
 from services.cluster.bus.worker_side import MarketOnBus, WorkerSide
-from services.cluster.directory import NatsDirectory
 from services.runtime.cluster_settings import ClusterSettings, advertised
 from services.runtime.nats import NatsError, close_nats, connect_nats, flush_all, is_forbidden
 from services.runtime.tasks import end_tasks

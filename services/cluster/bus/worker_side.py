@@ -17,7 +17,7 @@ from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
 from dispatcher.core.errors import DispatchError, MarketUnavailable, NotServed
-from dispatcher.explain.languages import CODES, ENGLISH
+from dispatcher.languages import CODES, ENGLISH
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls import errors

@@ -16,7 +16,7 @@ from google.rpc.error_details_pb2 import ErrorInfo
 
 from dispatcher.core.errors import DispatchError, MarketUnavailable, NoCaller
 from dispatcher.core.ids import job_of_link, market_of_id
-from dispatcher.market.access.decide import code_invalid, signed_out
+from dispatcher.market.people.devices import code_invalid, signed_out
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1.bus_pb2 import SessionRequest, SessionResponse
 from gig.v1.job_service_pb2 import GetTrackingLinkResponse

@@ -1,1 +1,1 @@
-"""The HTTP port: its connections, its requests, and the server with all routes."""
+"""The HTTP port: its connections and its requests."""

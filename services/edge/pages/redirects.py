@@ -19,7 +19,7 @@ from aiohttp import hdrs, web
 from yarl import URL
 
 from dispatcher.core.errors import MarketUnavailable, NoCaller
-from dispatcher.explain.languages import N_, preferred_code
+from dispatcher.languages import N_, preferred_code
 from services.edge.auth.provider import Discovery, Provider, ProviderError, request_json, unavailable
 from services.edge.auth.tokens import Tokens
 from services.edge.http.requests import own_origin

@@ -14,7 +14,7 @@ from aiohttp import web
 
 from dispatcher.core.errors import DispatchError, NoCaller, NotAllowed
 from dispatcher.core.times import SECOND
-from dispatcher.market.access.state import SESSION_US
+from dispatcher.market.state.devices import SESSION_US
 from services.calls.caller import AUTHORIZATION, Caller
 from services.calls.device_tokens import CODE, PREFIXES, TOKEN, TOKEN_LIFE_S
 from services.calls.errors import FailedCall

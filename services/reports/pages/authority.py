@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from dispatcher.explain.languages import N_
 from dispatcher.explain.notice import short_notice
+from dispatcher.languages import N_
 from services.documents.parts import Alert, Bar, Bars, Block, Bullets, Section, TableBlock
 from services.reports.evidence import Evidence
 from services.reports.figures import REGULAR_WEEKS, Authority, Group

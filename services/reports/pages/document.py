@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from dispatcher.explain.guarantees import guarantees
-from dispatcher.explain.languages import N_
+from dispatcher.languages import N_
 from services.documents.parts import Alert, Block, Document, Section, TableBlock
 from services.documents.wording import UNKNOWN, printable
 from services.reports.figures import Authority, Evaluation, Notice, is_small, moment

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from dispatcher.core.times import SECOND
-from dispatcher.explain.languages import N_
+from dispatcher.languages import N_
 from dispatcher.measures.accumulators import ratio
 from dispatcher.measures.catalogue.automation.contests import OUTCOMES
 from services.documents.parts import Bar, Bars, Block, Section, TableBlock, Tiles

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.times import micros
-from dispatcher.explain.languages import N_
 from dispatcher.explain.notice import TERMS, changed_sentences, offer_sentences, short_notice, standing_rule_sentences
+from dispatcher.languages import N_
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.documents.parts import Block, Bullets, Section, TableBlock

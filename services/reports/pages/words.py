@@ -8,7 +8,7 @@ from pathlib import Path
 from dispatcher.core.complete import complete
 from dispatcher.core.messages import value_names
 from dispatcher.explain import wording as market_wording
-from dispatcher.explain.languages import N_, Catalogue
+from dispatcher.languages import N_, Catalogue
 from dispatcher.measures.catalogue.automation.decisions import KINDS
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2 as offer_pb

@@ -11,8 +11,8 @@ from dispatcher.core.errors import DispatchError, NotApplied
 from dispatcher.core.plugins import PluginError
 from dispatcher.core.times import SECOND, span
 from dispatcher.market import Round, queries
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.rounds.decide import stranded, without_candidates
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
 from matching.solve.round import fall_back

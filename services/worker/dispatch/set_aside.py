@@ -12,7 +12,7 @@ from time import monotonic
 from typing import Generic, TypeVar
 
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from services.worker.failures import LONGEST_BACK_OFF_S, BackOff, Failures, Loop
 
 log = logging.getLogger(__name__)

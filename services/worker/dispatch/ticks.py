@@ -13,7 +13,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.market import queries
 from dispatcher.market.engine.deadline_decisions import entry_of
 from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Decision
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from services.worker.dispatch.parts import DispatchParts

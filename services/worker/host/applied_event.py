@@ -10,7 +10,7 @@ from dispatcher.core.complete import complete
 from dispatcher.core.events import Use, bodies_for, couriers_of, held_job, jobs_of
 from dispatcher.core.messages import copied
 from dispatcher.market import Market, queries
-from dispatcher.market.couriers.state import PHASE_OF
+from dispatcher.market.state.couriers import PHASE_OF
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

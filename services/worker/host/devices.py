@@ -7,7 +7,7 @@ from dispatcher.core.errors import NoCaller
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, timestamp
 from dispatcher.market import Market, queries
-from dispatcher.market.access.decide import signed_out, token_of
+from dispatcher.market.people.devices import signed_out, token_of
 from gig.v1 import access_service_pb2 as pb
 from gig.v1 import bus_pb2 as bus_pb
 from services.calls import device_tokens

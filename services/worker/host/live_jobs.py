@@ -11,9 +11,9 @@ import numpy as np
 
 from dispatcher.core.times import micros
 from dispatcher.market import queries
-from dispatcher.market.jobs.lifecycle import QUOTED, TERMINAL
-from dispatcher.market.jobs.stops import NEVER
-from dispatcher.market.rounds.state import vehicle_mask
+from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
+from dispatcher.market.job_model.stops import NEVER
+from dispatcher.market.state.rounds import vehicle_mask
 from geo.units import Ints, to_e7
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.memory import Memory

@@ -20,8 +20,8 @@ from dispatcher.core.money import digits_of
 from dispatcher.explain import privacy
 from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import FIRST, LAST
-from dispatcher.market.payments.cash import cash_due
+from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.stops import FIRST, LAST
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from dispatcher.core.errors import NoCaller
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
-from dispatcher.market.access.decide import signed_out
+from dispatcher.market.people.devices import signed_out
 from services.calls.caller import Caller
 
 # The most people whose devices are remembered, and the most devices of each.

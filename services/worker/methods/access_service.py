@@ -10,7 +10,7 @@ from dispatcher.core.ids import SECRET_BYTES, TOKEN_BYTES, id_of_token, keyed_ha
 from dispatcher.core.messages import copied
 from dispatcher.core.times import DAY_US, micros, span
 from dispatcher.market import Market, queries
-from dispatcher.market.access.decide import invitation_ended
+from dispatcher.market.people.devices import invitation_ended
 from gig.v1 import access_service_pb2 as pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from services.calls import device_tokens

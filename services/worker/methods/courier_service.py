@@ -12,7 +12,7 @@ from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import key_of
+from dispatcher.market.job_model.stops import key_of
 from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.models import Profile
 from geo.units import Point

@@ -17,7 +17,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.validation import violations_of
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import places_of, point_of
+from dispatcher.market.job_model.stops import places_of, point_of
 from dispatcher.money.tariffs import usual_kind
 from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb

@@ -13,8 +13,8 @@ from dispatcher.core.times import micros, span
 from dispatcher.explain.effects import effects
 from dispatcher.explain.narrator import Narrator
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.lifecycle import QUOTED, TERMINAL
-from dispatcher.market.jobs.stops import places_of
+from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
+from dispatcher.market.job_model.stops import places_of
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb

@@ -16,10 +16,10 @@ from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log import lookups, proof_files
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.set_aside import SetAside
-from dispatcher.market.jobs.lifecycle import TERMINAL
-from dispatcher.market.jobs.stops import places_of, point_of
+from dispatcher.market.job_model.lifecycle import TERMINAL
+from dispatcher.market.job_model.stops import places_of, point_of
 from dispatcher.market.rounds.availability import RESOLUTION, Availability
+from dispatcher.market.state.set_aside import SetAside
 from dispatcher.market.travel.roads import priced_profile
 from dispatcher.money.prices import waiting_terms
 from geo.positions.cells import cell_at

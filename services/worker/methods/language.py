@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from dispatcher.explain.languages import ENGLISH, Language
 from dispatcher.explain.wording import CATALOGUE
+from dispatcher.languages import ENGLISH, Language
 from services.calls.call import Call
 
 

@@ -11,7 +11,7 @@ from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from geo.travel.roads.model import Roads, RoadTimes
 from gig.v1 import transparency_service_pb2 as pb
 from services.runtime.warm_process import WarmProcess

@@ -10,9 +10,9 @@ from dispatcher.core import commands
 from dispatcher.core.errors import NotFound
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros
-from dispatcher.explain.languages import Language
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
+from dispatcher.languages import Language
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries

@@ -15,7 +15,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import changed_sentences, short_notice
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
-from dispatcher.market.couriers.zone_queue import ZoneQueue, queue_place
+from dispatcher.market.state.zone_queue import ZoneQueue, queue_place
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import difference
 from geo.zones.documents import BYTE_ORDER_MARK, MAX_NAMED

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 from dispatcher.core import commands
-from dispatcher.explain.languages import ENGLISH
+from dispatcher.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
-from dispatcher.market.jobs.loads import part_of_courier
+from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.money.tariffs import saturated
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as months_pb

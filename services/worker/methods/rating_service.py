@@ -9,7 +9,7 @@ from dispatcher.explain import sentences
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.reviews.state import level_of
+from dispatcher.market.state.standing import level_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as pb
 from ratings.book import Rated

@@ -12,7 +12,7 @@ from dispatcher.core.times import micros
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.reviews.procedure import holds_money
+from dispatcher.market.shared.review_procedure import holds_money
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call

@@ -11,12 +11,12 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.time_zones import day_start_us, time_zone
 from dispatcher.core.times import HOUR_US, micros
-from dispatcher.explain.languages import Language
 from dispatcher.explain.wording.logged_texts import reworded
+from dispatcher.languages import Language
 from dispatcher.log.lookups import Opinion, PayLine
-from dispatcher.market.couriers.state import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.loads import last_handover, part_of_courier
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.loads import last_handover, part_of_courier
+from dispatcher.market.state.couriers import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.money.ledger import WORKERS
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb

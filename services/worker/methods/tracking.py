@@ -10,8 +10,8 @@ from dispatcher.core.ids import PSEUDONYM, job_of_link, link_secret
 from dispatcher.core.times import DAY_US, known_end_us, micros, set_time, timestamp
 from dispatcher.explain.privacy import to_the_minute
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import LAST
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import LAST
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import tracking_pb2 as pb

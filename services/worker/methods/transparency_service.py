@@ -13,12 +13,12 @@ from dispatcher.core.money import digits_of
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.guarantees import comparison, guarantees
-from dispatcher.explain.languages import ENGLISH, Language
 from dispatcher.explain.privacy import for_person
+from dispatcher.languages import ENGLISH, Language
 from dispatcher.log import lookups
 from dispatcher.market import queries
-from dispatcher.market.engine.set_aside import SetAside
-from dispatcher.market.reviews.procedure import holds_money
+from dispatcher.market.shared.review_procedure import holds_money
+from dispatcher.market.state.set_aside import SetAside
 from dispatcher.measures.catalogue.monetisation.net_earnings import MINOR_UNITS
 from dispatcher.measures.courier_measures import courier_measures, market_measures
 from dispatcher.measures.declaration import Measure, Values

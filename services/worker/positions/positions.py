@@ -10,8 +10,8 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.times import duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.couriers.positions import Phones
-from dispatcher.market.jobs.parameters import position_limit_us
+from dispatcher.market.job_model.parameters import position_limit_us
+from dispatcher.market.state.positions import Phones
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
 from geo.units import Ints, from_e7

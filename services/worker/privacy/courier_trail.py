@@ -11,7 +11,7 @@ import numpy as np
 from google.protobuf.json_format import MessageToDict
 
 from dispatcher.explain.privacy import offer_for_courier
-from dispatcher.market.couriers.positions import logged_moves_e7, logged_numbers
+from dispatcher.market.state.positions import logged_moves_e7, logged_numbers
 from dispatcher.measures.records.distance_tracker import step_metres
 from geo.units import E7, from_e7
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -25,7 +25,7 @@ from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.erasure import check_known, is_known
 from dispatcher.log.sql import DATABASE_ERRORS, only_row, query
 from dispatcher.market import queries
-from dispatcher.market.operations.personal_data import OPEN_ACCOUNT
+from dispatcher.market.people.personal_data import OPEN_ACCOUNT
 from gig.v1 import types_pb2 as types_pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks

@@ -29,7 +29,7 @@ from dispatcher.log import proof_files
 from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
-from dispatcher.market.reviews.state import level_of
+from dispatcher.market.state.standing import level_of
 from dispatcher.money.accounts import TRANSFERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

@@ -11,7 +11,7 @@ from time import monotonic
 from dispatcher.core.errors import DamagedLog, TablesBehind
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
-from dispatcher.log.upgrade.database import in_present_form, upgrade_log
+from dispatcher.log.upgrading import in_present_form, upgrade_log
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb

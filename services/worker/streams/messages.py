@@ -16,8 +16,8 @@ from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.times import SECOND, micros
 from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
-from dispatcher.market.forecasts.advice import is_advice
-from dispatcher.market.reviews.plausibility import consequence_sentence, flag_sentence
+from dispatcher.market.shared.plausibility import consequence_sentence, flag_sentence
+from dispatcher.market.state.demand import is_advice
 from dispatcher.money.ledger import courier_amount
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

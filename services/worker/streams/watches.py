@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from dispatcher.core.messages import copied
-from dispatcher.market.jobs.lifecycle import HELD
-from dispatcher.market.travel.tracking import JobCouriers, ShownCourier
+from dispatcher.market.job_model.lifecycle import HELD
+from dispatcher.market.queries.tracking import JobCouriers, ShownCourier
 from gig.v1 import job_pb2 as job_pb
 from services.runtime.clock import MarketClock
 from services.worker.failures import Failures, Loop

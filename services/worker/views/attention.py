@@ -13,7 +13,7 @@ from dispatcher.core.messages import value_name, value_names
 from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.parameters import position_limit_us
+from dispatcher.market.job_model.parameters import position_limit_us
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2

@@ -17,8 +17,8 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.core.formatting import duration_text, moment_text, plural, time_text
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import queries
-from dispatcher.market.engine.set_aside import SetAside
-from dispatcher.market.jobs.lifecycle import HELD
+from dispatcher.market.job_model.lifecycle import HELD
+from dispatcher.market.state.set_aside import SetAside
 from dispatcher.money.accounts import balance_text
 from gig.v1 import oversight_service_pb2 as pb
 from services.runtime.logs import redact_error

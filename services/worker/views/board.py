@@ -12,7 +12,7 @@ from dispatcher.core.time_zones import period_around
 from dispatcher.core.times import DAY_US, micros, span
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from geo.travel.models import great_circle_m
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -15,8 +15,8 @@ from dispatcher.explain.timeline.subjects import search_condition
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import queries
-from dispatcher.market.jobs.lifecycle import TERMINAL
-from dispatcher.market.jobs.stops import NEVER
+from dispatcher.market.job_model.lifecycle import TERMINAL
+from dispatcher.market.job_model.stops import NEVER
 from geo.units import Ints, from_e7_array
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb

@@ -19,7 +19,7 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.log.files import read_log
 from dispatcher.market import Market
 from dispatcher.market.engine.market import Event
-from dispatcher.market.reviews import procedure
+from dispatcher.market.shared import review_procedure as procedure
 from dispatcher.money.tariffs import BASIS_POINTS
 from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket

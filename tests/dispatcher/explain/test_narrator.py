@@ -12,10 +12,10 @@ from google.protobuf.descriptor import FieldDescriptor
 
 from dispatcher.core import commands
 from dispatcher.explain.effects import effects
-from dispatcher.explain.languages import ENGLISH, Language
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import SENTENCES, entry_of
 from dispatcher.explain.wording import CATALOGUE
+from dispatcher.languages import ENGLISH, Language
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import people_service_pb2 as people_pb

@@ -22,7 +22,7 @@ from dispatcher.log.privacy.retention import COARSE, EXPIRED, apply_retention
 from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
-from dispatcher.market.couriers.positions import logged_moves_e7, logged_numbers
+from dispatcher.market.state.positions import logged_moves_e7, logged_numbers
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb

@@ -13,10 +13,10 @@ from dispatcher.core import commands
 from dispatcher.core.errors import StaleWriter
 from dispatcher.core.messages import copied
 from dispatcher.explain.index import decisions_of
+from dispatcher.log.conversion import JobNumbers, convert
 from dispatcher.log.files import read_log
 from dispatcher.log.store import LogStore
-from dispatcher.log.upgrade.database import in_present_form, upgrade_log
-from dispatcher.log.upgrade.events import JobNumbers, convert
+from dispatcher.log.upgrading import in_present_form, upgrade_log
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from geo.travel.trips import DEFAULT_BOUNDS

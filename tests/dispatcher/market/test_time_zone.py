@@ -19,12 +19,12 @@ from dispatcher.core.time_zones import day_start_us, rules_of
 from dispatcher.core.times import HOUR_US, SECOND, micros, span, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
-from dispatcher.explain.languages import CODES
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.wording import CATALOGUE
+from dispatcher.languages import CODES
 from dispatcher.market import Market, queries
-from dispatcher.market.travel.travel_models import trips_of
+from dispatcher.market.state.travel_models import trips_of
 from dispatcher.measures.measures import Measures
 from geo.travel.models import StraightLine
 from gig.v1 import events_pb2 as events_pb

@@ -12,7 +12,7 @@ from dispatcher.core import commands
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import SimulatedPositions
-from dispatcher.market.jobs.stops import key_of, places_of
+from dispatcher.market.job_model.stops import key_of, places_of
 from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.log.files import read_log, write_log
-from dispatcher.market.travel.logged_trips import trips_of_log
+from dispatcher.market.queries.logged_trips import trips_of_log
 from geo.travel.models import Profile
 from gig.v1 import types_pb2 as types_pb
 from services.cli.main import app

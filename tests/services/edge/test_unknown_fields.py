@@ -8,7 +8,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.messages import descriptor_of
 from dispatcher.core.redaction import Erased, redacted
-from dispatcher.log.upgrade.events import convert
+from dispatcher.log.conversion import convert
 from gig.v1 import events_pb2 as events_pb
 from services.calls.methods import METHOD_TABLE
 from services.edge.admit import read_binary

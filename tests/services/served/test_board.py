@@ -15,8 +15,8 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market import queries
-from dispatcher.market.jobs.lifecycle import TERMINAL
-from dispatcher.market.jobs.stops import NEVER
+from dispatcher.market.job_model.lifecycle import TERMINAL
+from dispatcher.market.job_model.stops import NEVER
 from gig.v1 import job_pb2
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb

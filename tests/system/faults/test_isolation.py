@@ -16,9 +16,9 @@ from dispatcher.log.store import LogStore
 from dispatcher.market import queries
 from dispatcher.market.engine import apply as engine
 from dispatcher.market.engine.market import _DECIDERS
-from dispatcher.market.engine.state import MarketState
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds import problem, surge, unfilled
+from dispatcher.market.state.market import MarketState
 from dispatcher.measures import Measures
 from geo.units import to_e7
 from geo.zones.zone_set import ZoneSet

@@ -13,7 +13,7 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 from nats.js.api import ConsumerConfig
 
-from services.cluster.directory import DOMAIN, NatsDirectory, directory_of_operator
+from services.cluster.bus.directory import DOMAIN, NatsDirectory, directory_of_operator
 from services.feed import streams
 from services.feed.streams import DEAD_LETTERS_CONFIG, EVENTS_CONFIG, open_bucket, open_stream
 from services.local.nats import LocalNats, User

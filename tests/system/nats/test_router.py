@@ -16,7 +16,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry, MarketService
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, CLIENT, Caller
-from services.cluster import directory
+from services.cluster.bus import directory
 from services.cluster.bus.nats_bus import NatsBus, joined
 from services.edge.markets.router import Router
 from services.local.nats import LocalNats

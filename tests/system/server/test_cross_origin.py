@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from services.edge.http.server import allow_origins
+from services.edge.http_server import allow_origins
 from tests.system.server.conftest import APP
 
 PLACE_JOB = "/gig.v1.JobService/PlaceJob"

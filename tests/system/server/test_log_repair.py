@@ -19,7 +19,7 @@ from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.lifecycle import TERMINAL
+from dispatcher.market.job_model.lifecycle import TERMINAL
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2
 from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory

@@ -12,7 +12,7 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.core.money import minor_units_in
 from dispatcher.core.times import DAY_US, SECOND, span, timestamp
 from dispatcher.market import queries
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb

@@ -13,7 +13,7 @@ import numpy as np
 
 from dispatcher.core.times import HOUR_US, SECOND, micros, span
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from geo.positions.cells import centre_of
 from geo.travel.models import great_circle_m
 from geo.travel.trips import FASTEST_MPS

@@ -16,7 +16,7 @@ from dispatcher.core.times import SECOND, micros
 from dispatcher.log.files import write_event
 from dispatcher.market import queries
 from dispatcher.market.engine.market import Market
-from dispatcher.market.jobs.stops import NEVER, deadline_us
+from dispatcher.market.job_model.stops import NEVER, deadline_us
 from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.declaration import Measure
 from geo.units import Floats

@@ -12,9 +12,9 @@ from dispatcher.core import commands
 from dispatcher.core.money import minor_units_in
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.parameters import longest_shift_us
-from dispatcher.market.jobs.schedule import schedule
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.parameters import longest_shift_us
+from dispatcher.market.job_model.schedule import schedule
 from dispatcher.market.travel.speeds import PROFILES, model_mps, pace
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array

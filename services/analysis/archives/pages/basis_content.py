@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from dispatcher.explain.languages import N_
+from dispatcher.languages import N_
 from services.analysis.archives.pay_check.result import PayCheck, Rate, Source
 from services.analysis.archives.report import Report
 from services.documents.parts import Blank, Block, Bullets, Section, TableBlock, Text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from dispatcher.explain.languages import N_
+from dispatcher.languages import N_
 from services.analysis.archives.figures.headline import Headline
 from services.analysis.archives.pages.source_content import figure_text, measure_name
 from services.analysis.archives.pages.words import FLAWS

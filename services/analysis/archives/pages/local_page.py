@@ -18,7 +18,7 @@ from aiohttp import BodyPartReader, web
 from aiohttp.http import HttpProcessingError
 from aiohttp.typedefs import Handler
 
-from dispatcher.explain.languages import CODES, N_, preferred_code
+from dispatcher.languages import CODES, N_, preferred_code
 from services.analysis.archives.pages.content import pay_document, privacy, report_document
 from services.analysis.archives.pages.words import wording
 from services.analysis.archives.pay_check.statutes import places_of

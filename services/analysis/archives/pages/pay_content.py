@@ -8,7 +8,7 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.times import SECOND
-from dispatcher.explain.languages import N_
+from dispatcher.languages import N_
 from dispatcher.money.floors import METRES_PER_MILE
 from services.analysis.archives.figures.figure import Status
 from services.analysis.archives.pages import basis_content as basis

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from dispatcher.explain.languages import N_, Catalogue
+from dispatcher.languages import N_, Catalogue
 from services.analysis.archives.figures.figure import Gap, Status
 from services.analysis.archives.figures.reconciliation import Quantity, Source
 from services.analysis.archives.reading.files import Flaw

@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import IO
 
 from dispatcher.core.times import SECOND
-from services.analysis.archives.own_export import Exports
 from services.analysis.archives.reading.cells import Cells
 from services.analysis.archives.reading.clock import Clock, infer_zone, is_zone
 from services.analysis.archives.reading.files import EXPORT_FILES, ArchiveError, Flaw, input_file, read_files
 from services.analysis.archives.reading.layout import MONEY_WORDS, PART, built_in_layouts, read_mapping
 from services.analysis.archives.reading.options import ReadOptions
+from services.analysis.archives.reading.own_export import Exports
 from services.analysis.archives.reading.rows import RECORDS_OF, Record
 from services.analysis.archives.reading.table import ArchiveFile, TableReader
 from services.analysis.archives.records import Content, FileRead, Payment, Trip, WorkRecords

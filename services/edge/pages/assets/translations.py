@@ -10,7 +10,7 @@ from pathlib import Path
 from aiohttp import web
 from babel.messages import Message
 
-from dispatcher.explain.languages import CODES, Catalogue
+from dispatcher.languages import CODES, Catalogue
 
 CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
 # The address of each language's file, without the first slash.

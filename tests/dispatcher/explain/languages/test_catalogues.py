@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from dispatcher.explain.languages import Catalogue
-from dispatcher.explain.languages.extraction import catalogues, update, violations
+from dispatcher.languages import Catalogue
+from dispatcher.languages.extraction import catalogues, update, violations
 
 JOBS = 'msgid "{count} job"\nmsgid_plural "{count} jobs"\nmsgstr[0] "{count} course"\nmsgstr[1] "{count} courses"\n'
 HELLO = 'msgid "Hello, {name}"\nmsgstr "Bonjour, {name}"\n'

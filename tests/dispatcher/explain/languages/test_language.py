@@ -7,7 +7,7 @@ from decimal import Decimal
 
 import pytest
 
-from dispatcher.explain.languages import Language, preferred_code
+from dispatcher.languages import Language, preferred_code
 
 
 @pytest.mark.parametrize(

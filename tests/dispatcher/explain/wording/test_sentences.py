@@ -14,12 +14,12 @@ from dispatcher.explain import sentences
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.guarantees import guarantees
 from dispatcher.explain.index import decisions_of
-from dispatcher.explain.languages import ENGLISH
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.explain.wording.logged_texts import FORMS, reworded
-from dispatcher.explain.wording.quantities import quantity
+from dispatcher.languages import ENGLISH
+from dispatcher.languages.quantities import quantity
 from dispatcher.money import floors
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb

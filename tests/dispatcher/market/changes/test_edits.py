@@ -10,7 +10,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import queries
-from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, plan_stop, stops_of
+from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, plan_stop, stops_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb

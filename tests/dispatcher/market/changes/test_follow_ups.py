@@ -10,7 +10,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
-from dispatcher.market.jobs.stops import LAST, next_stop, places_of, point_of
+from dispatcher.market.job_model.stops import LAST, next_stop, places_of, point_of
 from dispatcher.money.accounts import CASH_ON_DELIVERY
 from gig.v1 import job_pb2, transparency_service_pb2, types_pb2
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide, decision_of

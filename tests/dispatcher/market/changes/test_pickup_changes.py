@@ -10,7 +10,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.explain import sentences
-from dispatcher.explain.languages import ENGLISH
+from dispatcher.languages import ENGLISH
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger

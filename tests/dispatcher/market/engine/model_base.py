@@ -18,8 +18,8 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import LogChecker
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.loads import load_changes
-from dispatcher.market.jobs.stops import FIRST, is_open, key_of, keys_of, stops_of
+from dispatcher.market.job_model.loads import load_changes
+from dispatcher.market.job_model.stops import FIRST, is_open, key_of, keys_of, stops_of
 from dispatcher.money.ledger_check import LedgerCheck
 from gig.v1 import events_pb2
 from gig.v1 import policy_pb2 as policy_pb

@@ -11,9 +11,9 @@ from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
-from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
-from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
-from dispatcher.market.jobs.stops import stops_passed
+from dispatcher.market.job_model.lifecycle import HELD, TERMINAL
+from dispatcher.market.job_model.stops import stops_passed
+from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
 from dispatcher.money.prices import WAITING
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2

@@ -10,7 +10,7 @@ from hypothesis.stateful import invariant
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import Market, queries
-from dispatcher.market.scheduling.reservations import is_reserved
+from dispatcher.market.shared.reservations import is_reserved
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, offer_pb2
 from tests.dispatcher.market.engine.model_base import Model

@@ -17,7 +17,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.jobs.stops import FIRST, LAST, key_of, next_stop
+from dispatcher.market.job_model.stops import FIRST, LAST, key_of, next_stop
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb

@@ -12,8 +12,8 @@ from hypothesis.stateful import invariant, rule
 from dispatcher.core import commands
 from dispatcher.core.times import DAY_US, SECOND, micros, timestamp
 from dispatcher.market import queries
-from dispatcher.market.scheduling.agenda import NEAR_US
-from dispatcher.market.scheduling.state import place_us
+from dispatcher.market.series.agenda import NEAR_US
+from dispatcher.market.state.series import place_us
 from gig.v1 import series_pb2 as pb
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import HERE, spec, stop

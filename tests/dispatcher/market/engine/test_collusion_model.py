@@ -14,8 +14,8 @@ from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.market import queries
-from dispatcher.market.changes.state import ASKED
-from dispatcher.market.jobs.lifecycle import HELD
+from dispatcher.market.job_model.lifecycle import HELD
+from dispatcher.market.state.changes import ASKED
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb

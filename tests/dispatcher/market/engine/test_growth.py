@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 from dispatcher.core import commands
 from dispatcher.market import queries
 from dispatcher.market.engine.apply import apply
-from dispatcher.market.engine.state import MarketState
+from dispatcher.market.state.market import MarketState
 from dispatcher.measures import Measures
 from gig.v1 import rating_service_pb2 as rating_pb
 from tests.support.kit import Bench, call_by, spec

@@ -15,7 +15,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
+from dispatcher.market.job_model.lifecycle import HELD, TERMINAL
 from dispatcher.policy import load
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb

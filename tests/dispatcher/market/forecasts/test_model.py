@@ -10,7 +10,7 @@ import pytest
 
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.market.forecasts.model import couriers_needed, forecast, share_in_time
-from dispatcher.market.forecasts.state import ELSEWHERE, KEPT_HOURS, MAX_PLACES, DemandHistory, Place
+from dispatcher.market.state.demand import ELSEWHERE, KEPT_HOURS, MAX_PLACES, DemandHistory, Place
 
 OFFICES, BARS = Place("", 1), Place("", 2)
 

@@ -8,7 +8,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import FIRST
+from dispatcher.market.job_model.stops import FIRST
 from gig.v1 import courier_service_pb2 as courier_pb
 from tests.support.kit import Bench
 

@@ -17,8 +17,8 @@ from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.log.projections import Rows
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
-from dispatcher.market.couriers.positions import Phones
 from dispatcher.market.couriers.snapshot import restore_clock
+from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.policy.defaults import late_report_rule

@@ -9,8 +9,8 @@ from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.market import Market, queries
+from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.jobs.proofs import MAX_PROOFS
-from dispatcher.market.jobs.stops import LAST
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from tests.support.kit import Bench

@@ -10,7 +10,7 @@ from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
-from dispatcher.market.travel.logged_trips import trips_of_log
+from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.measures.report import reading_of
 from gig.v1 import job_pb2, job_service_pb2, types_pb2
 from tests.support.kit import HERE, START, Bench, LatLng, north

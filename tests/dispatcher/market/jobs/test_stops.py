@@ -8,7 +8,7 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.jobs.stops import LAST
+from dispatcher.market.job_model.stops import LAST
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, START, THERE, Bench, place_at, stop
 from tests.support.market.offers import sharing

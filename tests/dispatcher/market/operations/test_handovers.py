@@ -9,7 +9,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import LAST, key_of
+from dispatcher.market.job_model.stops import LAST, key_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, Bench, place_at, stop

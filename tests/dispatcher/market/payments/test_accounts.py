@@ -15,7 +15,7 @@ from dispatcher.core.messages import copied
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
-from dispatcher.market.payments.cash import cash_due
+from dispatcher.market.job_model.cash import cash_due
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2

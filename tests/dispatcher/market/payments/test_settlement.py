@@ -14,7 +14,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import Market
-from dispatcher.market.changes.state import ASKED
+from dispatcher.market.state.changes import ASKED
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import ChangeAnswer
 from gig.v1.job_service_pb2 import Dropoff

@@ -13,7 +13,7 @@ from dispatcher.core import commands
 from dispatcher.core.times import LONGEST_US, SECOND, micros, span
 from dispatcher.explain.policy_document import markdown
 from dispatcher.market import Market
-from dispatcher.market.rounds.state import Exclusion, next_exclusion, wait_us
+from dispatcher.market.state.rounds import Exclusion, next_exclusion, wait_us
 from dispatcher.policy import document
 from gig.v1 import policy_pb2 as policy_pb
 from tests.support.kit import HERE, Bench

@@ -10,7 +10,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, duration, micros, span
-from dispatcher.market.travel.tracking import JobCouriers
+from dispatcher.market.queries.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
 from gig.v1 import job_pb2, types_pb2

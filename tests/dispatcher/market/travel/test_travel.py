@@ -13,8 +13,8 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import PolicyError
 from dispatcher.market import Market, queries
-from dispatcher.market.travel.logged_trips import trips_of_log
-from dispatcher.market.travel.travel_models import travel_model
+from dispatcher.market.queries.logged_trips import trips_of_log
+from dispatcher.market.state.travel_models import travel_model
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.market import ProgressReports
 from gig.v1 import courier_service_pb2 as courier_pb

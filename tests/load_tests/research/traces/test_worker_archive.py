@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.market import queries
-from dispatcher.market.jobs import lifecycle
+from dispatcher.market.job_model import lifecycle
 from load_tests.research.experiments.preparing import behaviour_for
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario

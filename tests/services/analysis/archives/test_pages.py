@@ -11,7 +11,7 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy as policies
-from dispatcher.explain.languages import CODES
+from dispatcher.languages import CODES
 from services.analysis.archives.figures.figure import Gap
 from services.analysis.archives.figures.reconciliation import Quantity, Source
 from services.analysis.archives.generated import generated_archive

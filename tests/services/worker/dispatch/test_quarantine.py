@@ -9,9 +9,9 @@ import pytest
 
 from dispatcher.core import commands
 from dispatcher.market import queries
-from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.market import _DECIDERS
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.set_aside import NOTHING, SetAside
 from geo.positions.live_index import LiveIndex
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import rating_service_pb2 as rating_pb

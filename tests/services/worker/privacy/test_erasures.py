@@ -19,7 +19,7 @@ from dispatcher.core.errors import DispatchError, Exhausted, NotFound, WrongStat
 from dispatcher.log.projections import Rows
 from dispatcher.log.store import LogReader, open_pool
 from dispatcher.market import Market, queries
-from dispatcher.market.engine.state import MarketState
+from dispatcher.market.state.market import MarketState
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb

@@ -9,7 +9,7 @@ import pytest
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField
-from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.state.set_aside import SetAside
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb

@@ -1,0 +1,83 @@
+"""Convert a stored log once, before this version first writes to it. Until then, readers convert what they read."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator
+
+from google.protobuf.message import DecodeError
+
+from dispatcher.core.errors import StaleWriter
+from dispatcher.log.conversion import JobNumbers, convert
+from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
+from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
+from gig.v1 import events_pb2 as events_pb
+
+log = logging.getLogger(__name__)
+
+# Events between two messages about the progress.
+REPORT_EVERY = 500 * READ_BATCH
+
+
+class _ConvertingReader(LogReader):
+    @staticmethod
+    def event_of(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
+        return convert(LogReader.event_of(market_id, sequence, body))
+
+    async def read(self, after: int = 0) -> AsyncIterator[events_pb.Event]:
+        """Yield the events after a sequence. Old jobs get their numbers only if the reading begins with the log."""
+        numbers = JobNumbers()
+        async for event in super().read(after):
+            yield event if after else numbers.add_to(event)
+
+
+async def in_present_form(reader: LogReader) -> LogReader:
+    """Return a reader that yields the events of the same log in the present form, and changes nothing."""
+    if await reader.database.fetchval(query("needs_upgrade"), reader.market_id):
+        return _ConvertingReader(reader.database, reader.market_id)
+    return reader
+
+
+async def upgrade_log(store: LogStore) -> bool:
+    """Convert the log in one transaction, unless that is done. Return whether snapshots and tables were dropped.
+
+    The caller must hold the market's lock and have acquired ``store``. Loading the market computes snapshots and tables
+    again. Raises StaleWriter, and changes nothing, if another process acquires the market meanwhile.
+    """
+    market_id = store.market_id
+    if not await store.pool.fetchval(query("needs_upgrade"), market_id):
+        return False
+    log.info("upgrading the log of market %r: reading %d events", market_id, store.last_sequence)
+    async with store.pool.acquire() as connection, connection.transaction():
+        await begin_rewriting(connection, market_id)
+        changed, is_outdated = await _convert_events(connection, market_id)
+        if is_outdated:
+            await connection.execute(query("drop_snapshots_from"), market_id, 0, timeout=MIGRATION_LIMIT_S)
+            await connection.execute(query("reset_tables"), market_id, timeout=MIGRATION_LIMIT_S)
+            await note_rewriting(connection, market_id, store.last_sequence + 1)
+        if not await connection.fetchval(query("end_upgrade"), market_id, store.epoch):
+            raise StaleWriter(market_id)
+    rest = "; computing its state and tables again" if is_outdated else ""
+    log.info("upgraded the log of market %r: %d events converted%s", market_id, changed, rest)
+    return is_outdated
+
+
+async def _convert_events(connection: Connection, market_id: str) -> tuple[int, bool]:
+    """Rewrite the events of earlier forms. Return their number, and whether snapshots and tables are outdated."""
+    after, read, changed, has_old_snapshots = 0, 0, 0, False
+    numbers = JobNumbers()
+    while rows := await connection.fetch(query("read"), market_id, after, READ_BATCH):
+        converted = []
+        for after, body in rows:
+            try:
+                event = events_pb.Event.FromString(body)
+            except DecodeError:
+                continue  # loading the market reports it
+            # The versions that wrote such policies also wrote snapshots and tables that lack data.
+            has_old_snapshots |= event.HasField("policy_set") and not event.policy_set.keeps_terms
+            converted.append((after, event.SerializeToString(), numbers.add_to(convert(event))))
+        changed += await write_changed(connection, "event", market_id, converted)
+        read += len(rows)
+        if read % REPORT_EVERY == 0:
+            log.info("upgrading the log of market %r: %d events read", market_id, read)
+    return changed, changed > 0 or has_old_snapshots

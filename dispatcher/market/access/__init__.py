@@ -1,1 +1,0 @@
-"""Who is signed in: invitations, the devices that have used them, and sign-outs."""

@@ -1,1 +1,0 @@
-"""Limits of clients: how much one client can ask for, and how much weight their free actions have."""

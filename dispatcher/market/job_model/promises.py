@@ -1,0 +1,101 @@
+"""When a job must be picked up and delivered: what its client asked for, and what the market promised."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from dispatcher.core.times import LATEST_US, micros, rounded_us
+from dispatcher.market.job_model.parameters import JobRules
+from dispatcher.market.job_model.schedule import Trip, paced_us
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    LAST,
+    NEVER,
+    Visit,
+    deadline_us,
+    legs_of,
+    ready_us,
+    visits_of,
+    wanted_us,
+)
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+
+def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> Trip:
+    """Return the trip of a job over its priced legs. Without ``begins_us``, it begins when the job is ready."""
+    begins_us = ready_us(job) if begins_us is None else begins_us
+    return Trip.of(visits_of(job, rules.usual_service_us), paced_us(legs_of(job)), begins_us)
+
+
+def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> int | None:
+    """Return the latest arrival that the market promises for a job, or None. ``begins_us``: as for ``trip_of``.
+
+    The promise leaves time for every window that the client has set.
+    """
+    if deadline_us(job) != NEVER:
+        return deadline_us(job)
+    if (promise := rules.promise) is None:
+        return None
+    trip = trip_of(job, rules, begins_us)
+    if job.HasField("arrival"):
+        later_us = trip.times[LAST].begun_us - trip_of(job, rules).times[LAST].begun_us
+        return max(micros(job.arrival.promise_time) + later_us, windows_allow_us(job, rules, trip))
+    ride_us = rounded_us(trip.ride_us * (1 + promise.detour_share))
+    usual_us = trip.times[FIRST].begun_us + trip.waits_us + promise.allowance_us
+    return max(usual_us, patient_until_us(job, rules, trip.visits)) + ride_us
+
+
+def windows_allow_us(job: job_pb.Job, rules: JobRules, trip: Trip) -> int:
+    """Return the direct arrival after the latest pickup that the client's windows allow, or 0 without such windows."""
+    patient_us = patient_until_us(job, rules, trip.visits)
+    return patient_us + trip.ride_us if patient_us > trip.visits[FIRST].after_us else 0
+
+
+def promise_us(job: job_pb.Job) -> int:
+    """Return the promised arrival, or NEVER without a promise or for one beyond the latest time."""
+    promised = micros(job.promise_time) if job.HasField("promise_time") else LATEST_US
+    return promised if promised < LATEST_US else NEVER
+
+
+def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] = ()) -> int:
+    """Return until when the client's own times let a job wait for its pickup, in market time.
+
+    Goods wait for as long as all windows can still be met. People wait only within the window of their pickup.
+    ``visits``: those of the job, if the caller has them.
+    """
+    visits = visits or visits_of(job, rules.usual_service_us)
+    latest_us = visits[FIRST].before_us
+    if job.spec.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
+        latest_us = trip_of(job, rules).latest_start_us
+    return visits[FIRST].after_us if latest_us == NEVER else max(latest_us, visits[FIRST].after_us)
+
+
+def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:
+    """Return the latest pickup with which a job meets its hard windows, in market time, or NEVER without any."""
+    if not any(visit.is_hard for visit in visits):
+        return NEVER
+    hard = [visit._replace(before_us=visit.closes_us) for visit in visits]
+    return Trip.of(hard, paced_us(legs_of(job)), wanted_us(job)).latest_start_us
+
+
+def limits_us(job: job_pb.Job, rules: JobRules, number: int, visit: Visit) -> tuple[int, int]:
+    """Return the time after which a stop cannot be served, and the time after which it is late. Each may be NEVER.
+
+    Only a hard window makes a stop impossible. A pickup without a window is late after the time that the policy
+    promises, which leaves time for the windows of later stops.
+    """
+    due_us = promise_us(job) if number == LAST else visit.before_us
+    within_us = None if rules.promise is None else rules.promise.pickup_within_us
+    if number == FIRST and due_us == NEVER and within_us is not None:
+        due_us = max(visit.after_us + within_us, patient_until_us(job, rules))
+    return visit.closes_us, due_us
+
+
+def ride_limit_us(job: job_pb.Job, rules: JobRules) -> int:
+    """Return the longest allowed time between pickup and drop-off, or NEVER."""
+    promise = rules.promise
+    if promise is None or promise.ride_detour_share is None:
+        return NEVER
+    trip = trip_of(job, rules)
+    return rounded_us(trip.ride_us * (1 + promise.ride_detour_share)) + trip.waits_us

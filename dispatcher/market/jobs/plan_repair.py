@@ -1,0 +1,91 @@
+"""Keep a plan within the capacity when a report departs from it.
+
+The load of a failed stop stays in the vehicle, and a courier can make stops in another order than planned.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from dispatcher.core.commands import SeenAt
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import timestamp
+from dispatcher.market.changes.plans import changed_plan
+from dispatcher.market.job_model.lifecycle import NO_CAPACITY, release
+from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, is_open, key_of, plan_stop, with_stop_reported
+from dispatcher.market.rounds.offers import withdrawal
+from dispatcher.market.rounds.plan_checks import PlanProblem, plan_of_offer, state_with, why_withdrawn
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+
+Report = events_pb.JobPickedUp | events_pb.StopReported
+
+
+def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now_us: int, drafts: Drafts) -> None:
+    """Draft what follows for the courier's other work from a drafted ``report``, and add a new order of stops to it.
+
+    Raise WrongState if the report loads more than the vehicle holds, or leaves no room for the jobs that are in it.
+    """
+    courier, before = state.couriers[report.courier_id], state.jobs[report.job_id]
+    number = (report.stop or LAST) if isinstance(report, events_pb.StopReported) else FIRST
+    step = report.step if isinstance(report, events_pb.StopReported) else courier_pb.PROGRESS_STEP_PICKED_UP
+    if step == courier_pb.PROGRESS_STEP_ARRIVED or courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        return
+    failed, planned = step == courier_pb.PROGRESS_STEP_FAILED, [key_of(stop) for stop in courier.plan]
+    has_failed = failed or any(stop.failed for job_id in courier.job_ids for stop in state.jobs[job_id].stops)
+    if planned[:1] == [(before.job_id, number)] and not has_failed and not courier.offer_id:
+        return
+    job, moved = (
+        with_stop_reported(before, number, timestamp(now_us), failed=failed),
+        state.position_delta(courier.courier_id, seen),
+    )
+
+    def open_stops(job_ids: Collection[str]) -> list[StopKey]:
+        kept = (stop for stop in planned if stop.job_id in job_ids)
+        return [stop for stop in kept if stop.job_id != job.job_id or is_open(job, stop.number)]
+
+    def problem(job_ids: Collection[str]) -> PlanProblem:
+        return PlanProblem.holding(state, job, open_stops(job_ids), moved, now_us)
+
+    kept, stops, present = list(courier.job_ids), open_stops(courier.job_ids), problem(courier.job_ids)
+    if not failed and _loads_too_much(PlanProblem.holding(state, before, planned, moved, now_us), present):
+        raise _no_room(job)
+    if present.plan().overload:
+        # Prefer another order, if that breaks no promise. Otherwise jobs with an earlier pickup get the room first.
+        plan = changed_plan(state, before, job, moved, now_us)
+        if plan.broken:
+            waiting = [stop.job_id for stop in stops if stop.number == FIRST]
+            kept = [job_id for job_id in kept if job_id not in waiting]
+            least = problem(kept).plan().overload
+            for job_id in waiting:
+                if problem([*kept, job_id]).plan().overload <= least:
+                    kept.append(job_id)
+            fewer = state_with(state, before, (stop for stop in planned if stop.job_id in kept))
+            plan = changed_plan(fewer, before, job, moved, now_us)
+            if plan.overload and not has_failed:
+                raise _no_room(job)
+        stops = [key_of(stop) for stop in plan.stops]
+        report.plan.extend(map(plan_stop, stops))
+    if offer := state.offers.get(courier.offer_id):
+        after = state_with(state, job, stops)
+        if reason := why_withdrawn(after, offer, plan_of_offer(after, offer, moved, now_us)):
+            drafts.add(offer_answered=withdrawal(offer, reason))
+    for job_id in courier.job_ids:
+        if job_id not in kept:
+            event = drafts.add(job_released=release(state.jobs[job_id], NO_CAPACITY, job_pb.FAULT_NOBODY, NO_CAPACITY))
+            event.job_released.no_room = True
+
+
+def _loads_too_much(before: PlanProblem, after: PlanProblem) -> bool:
+    """Return whether a report raises the load in the vehicle beyond its capacity."""
+    couriers = after.problem.couriers
+    aboard = couriers.plans.aboard
+    return bool(((aboard > couriers.capabilities.loads()) & (aboard > before.problem.couriers.plans.aboard)).any())
+
+
+def _no_room(job: job_pb.Job) -> WrongState:
+    text = "the vehicle has no room for this load: first report the stops that unload, or report this one as FAILED"
+    return WrongState("NO_ROOM", text, job_id=job.job_id)

@@ -1,0 +1,161 @@
+"""Give a job back to a courier who lost it because their phone was silent, and who reports work on it afterwards.
+
+If the job cannot return to them, a human reviews the report. In both cases, the report is then decided as usual.
+"""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.ids import PSEUDONYM
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, span, timestamp
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.lifecycle import requeued
+from dispatcher.market.job_model.stops import FIRST, key_of, places_of, point_of, proof_of, reported_stop
+from dispatcher.market.jobs.progress import occurrence_of_step
+from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, open_offers, withdrawal
+from dispatcher.market.rounds.plan_checks import most_jobs, plan_with
+from dispatcher.market.shared.job_checks import check_stop_number
+from dispatcher.market.shared.plausibility import flag_progress
+from dispatcher.market.state.couriers import admission_problems
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from geo.units import to_e7
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import transparency_service_pb2 as pb
+
+# Reports that do not claim the job.
+GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW)
+
+
+def prepare_report(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> None:
+    """Draft the next step towards a report about an interrupted job, or nothing if no step is left.
+
+    The steps continue the shift and accept the job again. If the job cannot return, the only step asks for a review.
+    """
+    kept = state.interrupted.get((command.progress.job_id, command.courier_id))
+    if kept is None or command.progress.step in GIVING_UP:
+        return
+    job, courier = state.jobs.get(kept.job_id), state.couriers[kept.courier_id]
+    if job is None or not can_return(state, job, kept, now_us):
+        _ask_for_review(state, command, kept, now_us, drafts)
+    elif courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        _continue_shift(state, courier, job, kept, command.seen, drafts)
+    elif job.state == lifecycle.EXPIRED:
+        drafts.add(job_queued=requeued(job))
+    else:
+        plan = plan_with(state, courier, job.job_id, state.position_delta(kept.courier_id, command.seen), now_us)
+        if plan.overload:
+            _ask_for_review(state, command, kept, now_us, drafts)
+        else:
+            _give_back(state, job, kept, plan.stops, now_us, drafts)
+            _repeat_arrival(kept, command.progress, drafts)
+            if key_of(plan.stops[0]) == (job.job_id, FIRST):
+                _imply_pickup(state, job, kept, command, now_us, drafts)
+
+
+def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
+    """Return whether the job is still open with the same trip, and the courier may hold it."""
+    courier_id = kept.courier_id
+    job_count = len(state.couriers[courier_id].job_ids) + 1
+    return (
+        job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
+        and job.trip_distance_metres == kept.trip_distance_metres
+        and job_count <= most_jobs(state, job_count)
+        and not any(map(PSEUDONYM.fullmatch, (job.client_id, courier_id)))
+        and not state.blocks_between(job.client_id, courier_id)
+        and not state.account(courier_id).is_restricted
+        and not any(admission_problems(state.policy, state.admissions.get(courier_id), now_us))
+    )
+
+
+def _continue_shift(
+    state: MarketState,
+    courier: courier_pb.Courier,
+    job: job_pb.Job,
+    kept: snapshot_pb.InterruptedJob,
+    seen: commands.SeenAt | None,
+    drafts: Drafts,
+) -> None:
+    """Bring the courier online as in their last shift, at their last known position."""
+    seen = seen or commands.SeenAt(*point_of(places_of(job.spec)[FIRST].position), micros(kept.assign_time))
+    online = events_pb.CourierOnline(
+        courier_id=courier.courier_id,
+        courier_number=state.courier_index[courier.courier_id],
+        profile=courier.profile,
+        latitude_e7=to_e7(seen.latitude),
+        longitude_e7=to_e7(seen.longitude),
+        position_time=timestamp(seen.time_us),
+        shift_end=courier.shift_end if courier.HasField("shift_end") else None,
+        may_reorder=courier.may_reorder,
+    )
+    drafts.add(courier_online=online)
+
+
+def _give_back(
+    state: MarketState,
+    job: job_pb.Job,
+    kept: snapshot_pb.InterruptedJob,
+    plan: list[job_pb.PlanStop],
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Withdraw the open offers of the job and of the courier. Then draft the job's offer and its acceptance."""
+    others = {offer.offer_id: "an earlier courier continues the job" for offer in open_offers(state, job.offer_id)}
+    if own := state.couriers[kept.courier_id].offer_id:
+        others[own] = "you continue your earlier job"
+    for offer_id, reason in others.items():
+        drafts.add(offer_answered=withdrawal(state.offers[offer_id], reason))
+    event, as_accepted = drafts.add(), copied(job)
+    as_accepted.pay.CopyFrom(kept.pay)
+    offer = event.offer_made.offer
+    offer.offer_id, offer.courier_id = drafts.new_id("offer", event), kept.courier_id
+    offer.first_accept_time.CopyFrom(kept.assign_time)
+    offer.pickup_distance_metres = kept.pickup_distance_metres
+    fill_jobs_and_pay(offer, state, [as_accepted], now_us)
+    offer.plan.extend(plan)
+    accept(state, offer, "the courier reported work on the job", now_us, drafts)
+
+
+def _repeat_arrival(kept: snapshot_pb.InterruptedJob, progress: courier_pb.Progress, drafts: Drafts) -> None:
+    """Restore the arrival at the pickup. Skip it for a report without a time: the silence would be paid."""
+    is_arrival = progress.step == courier_pb.PROGRESS_STEP_ARRIVED
+    if kept.HasField("arrive_time") and progress.HasField("occurred_time") and not is_arrival:
+        occurred = events_pb.Occurred(time=kept.arrive_time, reported_time=kept.arrive_time)
+        arrived = events_pb.CourierArrived(job_id=kept.job_id, courier_id=kept.courier_id, occurred=occurred)
+        drafts.add(courier_arrived=arrived)
+
+
+def _imply_pickup(
+    state: MarketState,
+    job: job_pb.Job,
+    kept: snapshot_pb.InterruptedJob,
+    command: commands.ReportProgress,
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Draft the pickup if the report is about a later stop, because its own report was lost with the signal.
+
+    Its time is estimated, and no waiting is priced. A pickup that needs a code must be reported.
+    """
+    progress = command.progress
+    if reported_stop(progress.step, progress.stop) == FIRST or proof_of(job.spec, FIRST):
+        return
+    check_stop_number(job, progress.stop, "progress.stop")
+    when = occurrence_of_step(state, job, command, now_us)
+    at_us = now_us if when is None else micros(when.time)
+    earliest_us = max(micros(kept.assign_time), micros(kept.arrive_time))
+    occurred = events_pb.Occurred(time=timestamp(max(at_us - span(job.trip_duration), earliest_us)))
+    drafts.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=kept.courier_id, occurred=occurred))
+
+
+def _ask_for_review(
+    state: MarketState, command: commands.ReportProgress, kept: snapshot_pb.InterruptedJob, now_us: int, drafts: Drafts
+) -> None:
+    """Flag the report, once for each kind of step."""
+    if command.progress.step not in kept.flagged_steps:
+        fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB, accepted_pay=kept.pay.total)
+        flag_progress(state, command, [fact], now_us, drafts)

@@ -1,0 +1,122 @@
+"""Apply events about devices, admissions, profiles and personal data."""
+
+from __future__ import annotations
+
+from dispatcher.core.ids import PSEUDONYM
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, set_time, timestamp
+from dispatcher.market.state.couriers import next_notice_us
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.devices import SESSION_US
+from dispatcher.market.state.market import MarketState
+from gig.v1 import access_service_pb2 as access_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+Event = events_pb.Event
+# The most signed-out devices with a JWT that the market remembers for one person.
+MAX_SIGNED_OUT = 100
+
+
+def person_invited(state: MarketState, event: Event) -> None:
+    body = event.person_invited
+    state.access.drop_expired(micros(body.wall_time))
+    token = snapshot_pb.KeptToken(token_hash=body.token_hash, issue_time=body.wall_time)
+    state.access.add(snapshot_pb.KeptDevice(device=body.invitation, token=token))
+
+
+def token_renewed(state: MarketState, event: Event) -> None:
+    """Replace the token of a device. The first renewal uses up the invitation, and signs the device in."""
+    body = event.token_renewed
+    kept = state.access.devices.get(body.device_id)
+    if kept is None:  # a repair of the log has skipped the invitation
+        return
+    device = kept.device
+    if device.kind == access_pb.DEVICE_KIND_INVITATION:
+        device.kind = access_pb.DEVICE_KIND_INVITED
+        device.sign_in_time.CopyFrom(body.wall_time)
+    else:
+        kept.previous.CopyFrom(kept.token)
+    kept.token.CopyFrom(snapshot_pb.KeptToken(token_hash=body.token_hash, issue_time=body.wall_time))
+    device.seen_time.CopyFrom(body.wall_time)
+    set_time(device.expire_time, micros(body.wall_time) + SESSION_US)
+    state.access.drop_expired(micros(body.wall_time))
+
+
+def signed_out(state: MarketState, event: Event) -> None:
+    """End invited devices, and remember which JWTs to refuse.
+
+    Beyond MAX_SIGNED_OUT, the oldest sign-out of a device becomes one of the person, so that no token works again.
+    """
+    body, access = event.signed_out, state.access
+    access.drop_expired(micros(body.wall_time))
+    for device_id in access.ids_of(body.person_id) if body.everywhere else [body.device_id]:
+        access.remove(device_id)
+    if body.device_id:
+        return
+    row = access.sign_outs.setdefault(body.person_id, snapshot_pb.SignOuts(person_id=body.person_id))
+    row.last_time.CopyFrom(body.wall_time)
+    until_us = micros(body.wall_time) if body.everywhere else 0
+    for key in body.device_keys:
+        time_us = max(micros(body.wall_time), micros(body.ahead_time), access.signed_out_keys.get(key, 0))
+        access.forget_key(key)
+        row.devices.add(device_key=key, time=timestamp(time_us))
+        access.signed_out_keys[key] = time_us
+    while len(row.devices) > MAX_SIGNED_OUT:
+        oldest = row.devices.pop(0)
+        del access.signed_out_keys[oldest.device_key]
+        until_us = max(until_us, min(micros(oldest.time), micros(body.wall_time)))
+    if until_us > micros(row.until_time):
+        set_time(row.until_time, until_us)
+
+
+def courier_admitted(state: MarketState, event: Event) -> None:
+    admission = copied(event.courier_admitted.admission)
+    state.admissions[admission.courier_id] = admission
+    _push_notice(state, admission.courier_id)
+
+
+def documents_expiring(state: MarketState, event: Event) -> None:
+    courier_id = event.documents_expiring.courier_id
+    state.admissions[courier_id].notice_time.CopyFrom(event.time)
+    _push_notice(state, courier_id)
+
+
+def _push_notice(state: MarketState, courier_id: str) -> None:
+    """Schedule the courier's next notice about documents that expire."""
+    at_us = next_notice_us(state.admissions[courier_id])
+    if at_us is not None:
+        state.push_due(at_us, Due.DOCUMENT, courier_id)
+
+
+def profile_set(state: MarketState, event: Event) -> None:
+    """Keep the profile, unless it is empty or its person is erased."""
+    profile = event.profile_set.profile
+    has_content = any(field.name != "person_id" for field, _ in profile.ListFields())
+    if has_content and not PSEUDONYM.fullmatch(profile.person_id):
+        state.profiles[profile.person_id] = copied(profile)
+    else:
+        state.profiles.pop(profile.person_id, None)
+
+
+def data_accessed(state: MarketState, event: Event) -> None:
+    """Change nothing: the record is for the person whose data was read."""
+
+
+def erasure_postponed(state: MarketState, event: Event) -> None:
+    state.postponed_erasures[event.erasure_postponed.person_id] = copied(event.erasure_postponed)
+
+
+def person_erased(state: MarketState, event: Event) -> None:
+    """Remember whose sanctions and blocks the pseudonym holds. The erasure itself rewrites the log."""
+    state.former.add(event.person_erased.person_key, event.person_erased.pseudonym)
+
+
+def erasure_completed(state: MarketState, event: Event) -> None:
+    """End the person's sessions. Keep the result, in case the request is repeated."""
+    body = event.erasure_completed
+    state.former.add(body.person_key, body.pseudonym)
+    state.postponed_erasures.pop(body.pseudonym, None)
+    for device_id in state.access.ids_of(body.pseudonym):
+        state.access.remove(device_id)
+    state.erasures[body.pseudonym] = (body.events, state.time_us)

@@ -1,0 +1,150 @@
+"""Invite people, renew the tokens of their devices, and sign them out. The market sees only hashes of secrets.
+
+An invitation is a device whose first token is the code of its link. ``wall_us``: wall-clock time, in microseconds.
+"""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import NoCaller, NotFound, WrongState
+from dispatcher.core.ids import PSEUDONYM, market_of_id
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.state.devices import device_key
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from gig.v1 import access_service_pb2 as access_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+# The most open invitations and invited devices of one person.
+MAX_DEVICES = 50
+
+
+def signed_out() -> NoCaller:
+    """Return the error for a caller who is signed out."""
+    return NoCaller("SIGNED_OUT", "you are signed out on this device: sign in again, or ask for a new invitation")
+
+
+def code_invalid() -> NoCaller:
+    """Return the error for the code of a link that does not work."""
+    return NoCaller("CODE_INVALID", "this link has expired or was used before: ask for a new one")
+
+
+def is_invited(state: MarketState, device_id: str) -> bool:
+    """Return whether the id of a device comes from an invitation of this market, and not from a JWT."""
+    return market_of_id(device_id) == state.market_id
+
+
+def find_device(state: MarketState, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
+    """Return an invitation or invited device, or None if it has ended or its person is being erased."""
+    kept = state.access.device(device_id, wall_us)
+    return None if kept is None or PSEUDONYM.fullmatch(kept.device.person_id) else kept
+
+
+def devices_of(state: MarketState, person_id: str, wall_us: int) -> list[access_pb.Device]:
+    """Return a person's open invitations and invited devices, the oldest first."""
+    found = (find_device(state, device_id, wall_us) for device_id in state.access.ids_of(person_id))
+    return [kept.device for kept in found if kept is not None]
+
+
+def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:
+    """Return whether the market refuses the token of a device, on which the person signed in at ``signed_in_us``.
+
+    ``is_stated``: the token states that time. Otherwise the renewal of a token looks like a later sign-in.
+    """
+    access = state.access
+    if is_invited(state, device_id):
+        kept = access.devices.get(device_id)
+        return kept is None or kept.device.person_id != person_id
+    if not access.sign_outs:
+        return False
+    for name in state.names_of(person_id):
+        row = access.sign_outs.get(name)
+        if row is not None and row.HasField("until_time") and signed_in_us <= micros(row.until_time):
+            return True
+    until_us = access.signed_out_keys.get(device_key(state.secret, person_id, device_id))
+    return until_us is not None and (signed_in_us <= until_us or not is_stated)
+
+
+def token_of(kept: snapshot_pb.KeptDevice, token_hash: bytes) -> snapshot_pb.KeptToken:
+    """Return the device's newest token, or the one before it, by its hash. Raise NoCaller for any other."""
+    for token in (kept.token, kept.previous):
+        if token.token_hash == token_hash:
+            return token
+    raise NoCaller("TOKEN_REPLACED", "this token was replaced: use the newest one, or ask for a new invitation")
+
+
+def invite(state: MarketState, command: commands.InvitePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Open an invitation, or give an open one another code."""
+    others = [
+        one for one in devices_of(state, command.person_id, command.wall_us) if one.device_id != command.device_id
+    ]
+    if len(others) >= MAX_DEVICES:
+        text = f"{command.person_id!r} has {MAX_DEVICES} devices and open invitations: sign some of them out first"
+        raise WrongState("TOO_MANY_DEVICES", text)
+    kept = state.access.devices.get(command.device_id)
+    is_open = kept is not None and kept.device.kind == access_pb.DEVICE_KIND_INVITATION
+    if command.replaces_code and not is_open:
+        raise invitation_ended()
+    invitation = access_pb.Device(
+        device_id=command.device_id,
+        person_id=command.person_id,
+        kind=access_pb.DEVICE_KIND_INVITATION,
+        roles=command.roles,
+        expire_time=timestamp(command.expire_us),
+    )
+    body = events_pb.PersonInvited(
+        operator_id=command.operator_id,
+        invitation=invitation,
+        token_hash=command.token_hash,
+        wall_time=timestamp(command.wall_us),
+    )
+    drafts.add(person_invited=body)
+    return command.device_id
+
+
+def invitation_ended() -> WrongState:
+    """Return the error for a repeated request whose invitation is no longer open."""
+    text = "the invitation of this request_id was used, has expired or was ended: for a new one, send a new request_id"
+    return WrongState("INVITATION_ENDED", text)
+
+
+def renew(state: MarketState, command: commands.RenewToken, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Replace the newest token of a device, or the code of an invitation. A repetition changes nothing."""
+    kept = find_device(state, command.device_id, command.wall_us)
+    if kept is not None and kept.token.token_hash == command.next_hash:
+        return command.device_id
+    if command.is_code and (kept is None or kept.token.token_hash != command.token_hash):
+        raise code_invalid()
+    if kept is None:
+        raise signed_out()
+    token_of(kept, command.token_hash)
+    wall_time = timestamp(command.wall_us)
+    drafts.add(
+        token_renewed=events_pb.TokenRenewed(
+            device_id=command.device_id, token_hash=command.next_hash, wall_time=wall_time
+        )
+    )
+    return command.device_id
+
+
+def sign_out(state: MarketState, command: commands.SignOut, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Sign out one device or one person. Raise NotFound for an invited device that the person does not have."""
+    person_id, device_id = command.person_id, command.device_id
+    body = events_pb.SignedOut(
+        operator_id=command.operator_id,
+        person_id=person_id,
+        everywhere=not device_id,
+        wall_time=timestamp(command.wall_us),
+    )
+    if is_invited(state, device_id):
+        if device_id not in state.access.ids_of(person_id):
+            raise NotFound("device", device_id, f"{person_id!r} has no device {device_id!r}: list their devices")
+        body.device_id = device_id
+    else:
+        ids = (device_id,) if device_id else command.ahead_ids
+        body.device_keys.extend(device_key(state.secret, person_id, one) for one in ids)
+        if command.ahead_ids:
+            body.ahead_time.CopyFrom(timestamp(command.ahead_us))
+    drafts.add(signed_out=body)
+    return ""

@@ -1,0 +1,130 @@
+"""Personal data: record who has read it by privileged access, and erase people from the market."""
+
+from __future__ import annotations
+
+from dateutil.relativedelta import relativedelta
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.ids import deciders
+from dispatcher.core.times import set_time
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.shared.client_limits import has_lowered_limit
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.standing import GOOD_ACCOUNT, person_key
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from ratings.standing import Level
+
+# The reason of the refusal for which an erasure is postponed.
+OPEN_ACCOUNT = "OPEN_ACCOUNT"
+
+
+def record_access(state: MarketState, command: commands.RecordAccess, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Record that an operator or reviewer has read data about people by privileged access."""
+    drafts.add(
+        data_accessed=events_pb.DataAccessed(
+            reader_id=command.reader_id, role=command.role, method=command.method, subject_ids=command.subject_ids
+        )
+    )
+    return ""
+
+
+def postpone_erasure(state: MarketState, command: commands.PostponeErasure, now_us: int, drafts: Drafts) -> str:
+    """Record a request for erasure, once. Its deadline is one calendar month later (GDPR, article 12(3))."""
+    if command.person_id not in state.postponed_erasures:
+        postponed = drafts.add().erasure_postponed
+        postponed.person_id = command.person_id
+        postponed.request.call_key, postponed.request.digest = commands.idempotency_key(state.secret, command.erasure)
+        set_time(postponed.request_time, now_us)
+        postponed.due_time.FromDatetime(postponed.request_time.ToDatetime(state.time_zone) + relativedelta(months=1))
+    return ""
+
+
+def erase(state: MarketState, command: commands.ErasePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Decide to erase a person. Refused while they are active; the event does not name them."""
+    check_erasable(state, command.person_id)
+    key = _key_to_keep(state, command.person_id, command.person_id)
+    event = drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym, person_key=key))
+    if command.request is None and command.person_id in state.postponed_erasures:
+        event.request.CopyFrom(state.postponed_erasures[command.person_id].request)
+        event.request.subject_id = command.pseudonym
+    return command.pseudonym
+
+
+def complete_erasure(state: MarketState, command: commands.CompleteErasure, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Record that an erasure is complete, once."""
+    if command.pseudonym not in state.erasures:
+        key = _key_to_keep(state, command.erased_id, command.pseudonym)
+        completed = events_pb.ErasureCompleted(pseudonym=command.pseudonym, events=command.events, person_key=key)
+        drafts.add(erasure_completed=completed)
+    return command.pseudonym
+
+
+def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
+    """Return the keyed hash of a person who has a sanction, a block or a sign-out, or whose hash is already kept.
+
+    Otherwise return b"". ``name``: the id or pseudonym under which the state holds the person's records.
+    """
+    account = state.accounts.get(name, GOOD_ACCOUNT)
+    is_sanctioned = (account.is_set_by_human and account.level > Level.GOOD) or has_lowered_limit(state, name)
+    is_blocked = name in state.blocked or any(name in couriers for couriers in state.blocked.values())
+    is_signed_out = name in state.access.sign_outs and state.access.sign_outs[name].HasField("until_time")
+    is_kept = is_sanctioned or is_blocked or is_signed_out or state.former.of(state.secret, person_id)
+    return person_key(state.secret, person_id) if is_kept else b""
+
+
+def check_erasable(state: MarketState, person: str) -> None:
+    """Raise WrongState while a person is online, is under review, or has a job, series or open account."""
+    courier = state.couriers.get(person)
+    if courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE:
+        raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person)
+    # Ignore jobs that name the person as vendor. Clients choose the vendor, so they could block anybody's erasure.
+    live = (job for job in state.jobs.values() if job.client_id == person and job.state not in lifecycle.TERMINAL)
+    job = next(live, None)
+    if job is not None:
+        raise WrongState(
+            "LIVE_JOB", f"job {job.job_id!r} is in progress: wait until it ends, or cancel it", job_id=job.job_id
+        )
+    series = next((one for one in state.series.of_client(person) if not one.HasField("end_time")), None)
+    if series is not None:
+        text = f"series {series.series_id!r} would go on placing jobs: end it first"
+        raise WrongState("ACTIVE_SERIES", text, series_id=series.series_id)
+    reserved = next(iter(state.reserved.get(person, ())), None)
+    if reserved is not None:
+        text = f"job {reserved!r} is reserved for you: give it back first"
+        raise WrongState("RESERVED_JOB", text, job_id=reserved)
+    if person in state.balances or (state.policy.payments.on_account and _has_held_money(state, person)):
+        raise WrongState(OPEN_ACCOUNT, "your account is open: an operator must settle or release it first")
+    check_not_reviewed(state, person)
+
+
+def _has_held_money(state: MarketState, person: str) -> bool:
+    """Return whether an open review can still pay or charge a person."""
+    for review_id, review in state.reviews.items():
+        # The job may have left the memory. Among the parties of its review, only the client is no courier.
+        job = state.jobs.get(review.job_id)
+        is_party = person in state.parties.get(review_id, ()) and person not in state.couriers
+        is_client = is_party if job is None else job.client_id == person
+        if (review.held_charges and is_client) or (review.held_pay and review.subject_id == person):
+            return True
+    return False
+
+
+def check_not_reviewed(state: MarketState, person: str) -> None:
+    """Raise WrongState while an open review is about the person, or involves their decision or opinion.
+
+    Otherwise, an erased reviewer could judge a review twice. Reviews of flagged reports continue under the
+    pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
+    """
+    if person in state.found and Level(state.found[person].after) is Level.UNDER_REVIEW:
+        raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for its answer")
+    for review in state.reviews.values():
+        if review.subject_id == person and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
+            text = "a review of this account is open: wait for its answer"
+            raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)
+        if person in deciders(review) or any(opinion.reviewer_id == person for opinion in review.opinions):
+            text = f"review {review.review_id!r} of your decision is open: wait for its answer"
+            raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)

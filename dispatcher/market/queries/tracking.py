@@ -1,0 +1,216 @@
+"""Show clients the couriers of their jobs: position, vehicle, ETAs, and the number of stops before theirs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, rounded_us, timestamp
+from dispatcher.market.engine.market import Market
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.parameters import position_limit_us
+from dispatcher.market.job_model.schedule import driving_us
+from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, key_of
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel import plans
+from dispatcher.market.travel.disclosure import Disclosed, disclosed
+from dispatcher.market.travel.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
+from dispatcher.market.travel.speeds import pace_of, profile_of, travel_of
+from geo.positions.live_index import LiveIndex
+from geo.positions.presence import Sightings
+from geo.travel.models import great_circle_m, one_great_circle_m
+from geo.travel.roads.model import by_profile
+from geo.units import Floats, Point, from_e7_array
+from gig.v1 import job_pb2 as job_pb
+
+# ETAs are rounded to STEP_US while the position is exact, and to COARSE_STEP_US while it is coarse.
+COARSE_STEP_US = 60 * SECOND
+# An ETA that changes by more than this is sent at once.
+MOVED_US = 30 * SECOND
+# A courier within this many metres of a stop is at that stop.
+AT_STOP_M = 150.0
+
+
+@dataclass(frozen=True, slots=True)
+class ShownCourier:
+    """The client's view of a job's courier. ``times_us``: the ETAs before they are rounded, by stop."""
+
+    courier: job_pb.JobCourier
+    times_us: dict[StopKey, int]
+
+    def differs(self, other: ShownCourier) -> bool:
+        """Return whether a client would see a difference, apart from the time of the position."""
+        here, there = self.courier, other.courier
+        return (
+            here.position != there.position
+            or here.accuracy_metres != there.accuracy_metres
+            or here.expected_pickup_time != there.expected_pickup_time
+            or here.expected_dropoff_time != there.expected_dropoff_time
+            or here.expected_stop_times != there.expected_stop_times
+            or here.stops_before != there.stops_before
+        )
+
+    def is_rescheduled(self, other: ShownCourier) -> bool:
+        """Return whether an ETA differs by more than MOVED_US."""
+        return any(abs(at_us - other.times_us.get(stop, at_us)) > MOVED_US for stop, at_us in self.times_us.items())
+
+
+@dataclass(frozen=True, slots=True)
+class _View:
+    """The courier of one job, as its client may see them.
+
+    ``seen_us``: the time of the position. ``stops``: the courier's plan, of which the first ``passed`` lie behind them.
+    ``there_us``: since when they are at the next stop, if it needs no report; otherwise 0.
+    """
+
+    job: job_pb.Job
+    position: Disclosed
+    seen_us: int
+    stops: list[StopKey]
+    passed: int
+    there_us: int
+    as_planned: bool
+
+
+class JobCouriers:
+    """Computes what clients see of their couriers.
+
+    ``market``: returns the market that is in memory now. ``index``: the live positions of couriers. ``trail``: returns
+    the recent positions of the courier with a number.
+    """
+
+    def __init__(self, market: Callable[[], Market], index: LiveIndex, trail: Callable[[int], Sightings]) -> None:
+        self._market, self._index, self._trail = market, index, trail
+        # By courier number: the rows of the plan, and the travel model's time from each stop to the next one.
+        self._legs: dict[int, tuple[Floats, list[int]]] = {}
+
+    def of(self, job_ids: Iterable[str], now_us: int, *, as_planned: bool = False) -> dict[str, ShownCourier]:
+        """Return the courier of each job that a courier has accepted and not ended. Other jobs are left out.
+
+        ``as_planned``: for operators. Times then begin at the exact position, and allow for no later jobs.
+        """
+        state = self._market().state
+        known = (state.jobs.get(job_id) for job_id in job_ids)
+        jobs = [job for job in known if job is not None and job.state in lifecycle.HELD]
+        if not jobs:
+            return {}
+        assert state.travel is not None, "a market is opened with its policy"
+        self._legs = {number: known for number, known in self._legs.items() if number in state.columns.plans}
+        places = zip(jobs, self._places(state, jobs), strict=True)
+        views = [self._view(state, job, *place, as_planned=as_planned) for job, place in places]
+        latitude, longitude = np.array([view.position.point for view in views]).T
+        # A courier whose plan was lost goes nowhere.
+        ends = [state.visit(*view.stops[view.passed]).point if view.stops else view.position.point for view in views]
+        to_latitude, to_longitude = np.array(ends).T
+        travel = by_profile(state.travel, np.array([profile_of(state, job.courier_id) for job in jobs]))
+        _, to_next_s = travel.legs(latitude, longitude, to_latitude, to_longitude, now_us / SECOND)
+        return {
+            view.job.job_id: _shown(state, view, self._legs_us(state, view, seconds, now_us), now_us)
+            for view, seconds in zip(views, to_next_s.tolist(), strict=True)
+        }
+
+    def _places(self, state: MarketState, jobs: list[job_pb.Job]) -> list[tuple[Point, int]]:
+        """Return where and when the courier of each job was last seen: by their phone, or else by the log."""
+        columns, numbers = state.columns, np.array([state.courier_index[job.courier_id] for job in jobs])
+        is_live, logged_e7 = self._index.has_position(numbers), (columns.latitude_e7, columns.longitude_e7)
+        degrees = (
+            from_e7_array(np.where(is_live, live, logged[numbers])).tolist()
+            for live, logged in zip(self._index.positions_e7(numbers), logged_e7, strict=True)
+        )
+        seen_us = np.where(is_live, self._index.times_ms(numbers) * 1000, columns.position_us[numbers])
+        return list(zip(zip(*degrees, strict=True), seen_us.tolist(), strict=True))
+
+    def _view(self, state: MarketState, job: job_pb.Job, here: Point, seen_us: int, *, as_planned: bool) -> _View:
+        stops, passed, there_us = [key_of(stop) for stop in state.couriers[job.courier_id].plan], 0, 0
+        if optional := plans.optional_stops(state, state.couriers[job.courier_id].plan):
+            clock, trail = state.clocks[job.courier_id], self._trail(state.courier_index[job.courier_id])
+            route = [clock.position, *(state.visit(*stop).point for stop in stops[: optional + 1])]
+            passed = passed_stops(route, trail, clock.counted_until_us, here)
+            if passed < optional:
+                there_us = _at_stop_since_us(route[passed + 1], trail, clock.counted_until_us)
+        is_next = bool(stops) and stops[passed].job_id == job.job_id
+        exact = Disclosed(here, 0, is_coarse=False)
+        position = exact if as_planned else disclosed(state, job.courier_id, job.job_id, here, is_next=is_next)
+        return _View(job, position, seen_us, stops, passed, there_us, as_planned)
+
+    def _legs_us(self, state: MarketState, view: _View, to_next_s: float, now_us: int) -> list[int]:
+        """Return the driving time to each stop that lies ahead. Legs between stops are computed once for each plan."""
+        if not view.stops:
+            return []
+        number = state.courier_index[view.job.courier_id]
+        rows, known = plans.rows_of(state, number), self._legs.get(number)
+        if known is None or known[0] is not rows:
+            first, *later = (state.visit(*stop) for stop in view.stops)
+            legs_us = driving_us(travel_of(state, view.job.courier_id), first.point, later, now_us)
+            known = self._legs[number] = rows, legs_us
+        pace = pace_of(state, view.job.courier_id, now_us)
+        return [rounded_us(leg_us * pace) for leg_us in (to_next_s * SECOND, *known[1][view.passed :])]
+
+
+def passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:
+    """Return how many inner points of a route a courier has left behind, who began it at ``since_us`` and is ``here``.
+
+    Apps need not report these stops. A stop is passed if the trail leads to it and away again, or if the courier is
+    clearly on a later leg. The trail has gaps, so half of the step to a position counts as being at the stop.
+    """
+    places = np.array([trail.latitudes, trail.longitudes])
+    steps_m = great_circle_m(*places, *np.hstack([places[:, :1], places[:, :-1]]))
+    nearest_m = []
+    for stop in route[1:-1]:
+        metres = _metres_to(trail, stop)
+        is_near = (metres < AT_STOP_M + steps_m / 2) & (trail.times_us >= since_us)
+        if not is_near.any():
+            break
+        nearest_m.append(metres[is_near].min())
+        since_us = trail.times_us[is_near][0]
+    passed = len(nearest_m)
+    while passed and one_great_circle_m(*route[passed], *here) < nearest_m[passed - 1] + AT_STOP_M:
+        passed -= 1
+    detours_m = [
+        one_great_circle_m(*start, *here) + one_great_circle_m(*here, *end) - one_great_circle_m(*start, *end)
+        for start, end in pairwise(route[passed:])
+    ]
+    return passed + next(leg for leg, metres in enumerate(detours_m) if metres <= min(detours_m) + 2 * AT_STOP_M)
+
+
+def _at_stop_since_us(stop: Point, trail: Sightings, since_us: int) -> int:
+    """Return since when the trail has stayed at a stop, but not before ``since_us``; 0 if it ends elsewhere."""
+    away_us = trail.times_us[_metres_to(trail, stop) >= AT_STOP_M].max(initial=since_us)
+    there_us = trail.times_us[trail.times_us > away_us]
+    return int(there_us[0]) if there_us.size else 0
+
+
+def _metres_to(trail: Sightings, stop: Point) -> Floats:
+    return great_circle_m(trail.latitudes, trail.longitudes, *np.array([stop]).T)
+
+
+def _shown(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> ShownCourier:
+    job_id, driver, ahead = view.job.job_id, state.couriers[view.job.courier_id], view.stops[view.passed :]
+    start_us = leaves_us(state, driver, view.seen_us)
+    times = [now_us] * view.passed + served_us(state, ahead, legs_us, start_us, now_us, there_us=view.there_us)
+    own = {stop: at_us for stop, at_us in zip(view.stops, times, strict=True) if stop.job_id == job_id}
+    waits = state.delays.stops.get(state.courier_index[driver.courier_id], ())
+    spare_s = next((one.spare_s for one in waits if one.job_id == job_id), 0)
+    times_us = own if view.as_planned else with_later_jobs(state, own, spare_s, now_us)
+    stops_before = next((index for index, stop in enumerate(ahead) if stop.job_id == job_id), 0)
+    courier = job_pb.JobCourier(vehicle_type=driver.profile.vehicle_type, stops_before=stops_before)
+    if driver.courier_id in state.profiles:
+        courier.display_name = state.profiles[driver.courier_id].display_name
+    step_us = COARSE_STEP_US if view.position.is_coarse else STEP_US
+    for stop, at_us in times_us.items():
+        time = known_time((at_us + step_us // 2) // step_us * step_us, now_us)
+        if time is None:
+            continue
+        if stop.number in (FIRST, LAST):
+            (courier.expected_pickup_time if stop.number == FIRST else courier.expected_dropoff_time).CopyFrom(time)
+        else:
+            courier.expected_stop_times.append(time)
+    # The planar travel model, used for research, has no geographic positions.
+    if now_us - view.seen_us <= position_limit_us(state.policy) and not state.policy.travel.HasField("planar"):
+        courier.position.latitude, courier.position.longitude = view.position.point
+        courier.accuracy_metres = view.position.error_m
+        courier.position_time.CopyFrom(timestamp(view.seen_us))
+    return ShownCourier(courier, times_us)

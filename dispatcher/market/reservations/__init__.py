@@ -1,0 +1,1 @@
+"""Reservations: couriers agree to scheduled jobs ahead of time, confirm them, or give them back."""

@@ -1,0 +1,83 @@
+"""Apply events about reservations."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import micros, span
+from dispatcher.market.job_model.stops import wanted_us
+from dispatcher.market.shared.reservations import (
+    AGREED,
+    CONFIRMED,
+    CONFIRMING,
+    OFFERED,
+    hold,
+    reopen,
+    scheduling_of,
+    set_next,
+)
+from dispatcher.market.shared.updates import exclude_courier, job_to_change
+from dispatcher.market.state.market import ClosedOffer, MarketState
+from dispatcher.money import ledger
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+
+Event = events_pb.Event
+
+
+# If a reservation ends for one of these causes, the courier is excluded from offers of the job.
+_NOT_WANTED = frozenset({events_pb.RESERVATION_END_GIVEN_BACK, events_pb.RESERVATION_END_NOT_CONFIRMED})
+
+
+def reservation_offered(state: MarketState, event: Event) -> None:
+    offer = event.reservation_offered.offer
+    job = job_to_change(state, event.reservation_offered.job_id, event)
+    state.reservation_offers[offer.offer_id] = offer
+    job.reservation.state = OFFERED
+    job.reservation.courier_id, job.reservation.offer_id = offer.courier_id, offer.offer_id
+    set_next(state, job, micros(offer.expire_time))
+
+
+def reservation_answered(state: MarketState, event: Event) -> None:
+    body = event.reservation_answered
+    job = job_to_change(state, body.job_id, event)
+    state.reservation_offers.pop(body.offer_id)
+    state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, (body.job_id,))
+    if body.outcome != courier_pb.OFFER_OUTCOME_ACCEPTED:
+        if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
+            exclude_courier(state, body.job_id, body.courier_id)
+        reopen(state, job)
+        return
+    job.reservation.state = AGREED
+    job.reservation.agree_time.CopyFrom(event.time)
+    hold(state, job)
+    ask_us = wanted_us(job) - span(scheduling_of(state, job).confirm_before)
+    set_next(state, job, max(state.time_us, ask_us))
+
+
+def confirmation_requested(state: MarketState, event: Event) -> None:
+    body = event.confirmation_requested
+    job = job_to_change(state, body.job_id, event)
+    job.reservation.state = CONFIRMING
+    job.reservation.confirm_by_time.CopyFrom(body.confirm_by_time)
+    set_next(state, job, micros(body.confirm_by_time))
+
+
+def reservation_confirmed(state: MarketState, event: Event) -> None:
+    job = job_to_change(state, event.reservation_confirmed.job_id, event)
+    job.reservation.state = CONFIRMED
+    set_next(state, job, state.time_us)
+
+
+def reservation_ended(state: MarketState, event: Event) -> None:
+    body = event.reservation_ended
+    if body.cause in _NOT_WANTED:
+        exclude_courier(state, body.job_id, body.courier_id)
+    job = job_to_change(state, body.job_id, event)
+    if body.postings.legs:
+        ledger.record(job.money, body.postings)
+    reopen(state, job)
+
+
+def scheduling_postponed(state: MarketState, event: Event) -> None:
+    body = event.scheduling_postponed
+    job = job_to_change(state, body.job_id, event)
+    set_next(state, job, micros(body.next_time) if body.HasField("next_time") else None)

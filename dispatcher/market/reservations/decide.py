@@ -1,0 +1,189 @@
+"""Reserve scheduled jobs: couriers answer offers ahead of time, confirm, and give jobs back."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import NotYours, WrongState
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.times import duration, micros, set_time
+from dispatcher.market.job_model.lifecycle import Step, next_state
+from dispatcher.market.job_model.stops import wanted_us
+from dispatcher.market.reservations.offers import choose_one
+from dispatcher.market.shared.reservations import AGREED, CONFIRMED, OFFERED, RESERVED, is_reserved, reserved_jobs
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.money import ledger
+from dispatcher.money.cancellation import consequence
+from dispatcher.policy.defaults import reservation_notice_us
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.filters.registry import FILTERS
+
+# Causes that are a person's own action. Any other cause is the market's decision about the courier, and gets an id.
+_OWN_ACTS = frozenset(
+    {
+        events_pb.RESERVATION_END_GIVEN_BACK,
+        events_pb.RESERVATION_END_CANCELLED,
+        events_pb.RESERVATION_END_CHANGED,
+        events_pb.RESERVATION_END_UNASSIGNED,
+    }
+)
+
+
+def answer_ahead(
+    state: MarketState, offer: offer_pb.Offer, answer: courier_pb.OfferAnswer, now_us: int, drafts: Drafts
+) -> None:
+    """Draft a courier's answer to the offer of a scheduled job. Withdraw the offer if they can no longer reserve it."""
+    job = state.job(offer.jobs[0].job_id)
+    next_state(job, Step.RESERVE)
+    accepted = answer.answer == courier_pb.ANSWER_ACCEPT
+    if accepted:
+        state.account(offer.courier_id).check_unrestricted()
+        if removed := choose_one(state, job, offer.courier_id, PositionDelta.none(), now_us).removed:
+            reason = FILTERS[next(iter(removed))].why_no_offer
+            drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
+            return
+    outcome = courier_pb.OFFER_OUTCOME_ACCEPTED if accepted else courier_pb.OFFER_OUTCOME_DECLINED
+    drafts.add(reservation_answered=_answered(offer, outcome, answer.reason))
+
+
+def agree_ahead(offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
+    """Draft the acceptance of a reservation offer that the courier has agreed with an operator."""
+    drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
+
+
+def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
+    """Draft the end of an offer of a scheduled job that nobody has answered."""
+    drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
+
+
+def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: int, drafts: Drafts) -> str:
+    """Confirm a reserved job, after the market has asked for it."""
+    job = _reserved_job(state, command.job_id, command.courier_id, Step.CONFIRM)
+    reservation = job.reservation
+    if reservation.state == CONFIRMED:
+        raise WrongState("ALREADY_CONFIRMED", "you have already confirmed this job", job_id=job.job_id)
+    if reservation.state == AGREED:
+        asked = moment_text(micros(reservation.next_time), state.time_zone)
+        text = f"it is too early: the market asks you to confirm at {asked}"
+        raise WrongState("TOO_EARLY", text, job_id=job.job_id)
+    if now_us >= micros(reservation.confirm_by_time):
+        raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
+    courier = state.courier(command.courier_id)
+    if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
+        text = "go online before you confirm: the job begins soon"
+        raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
+    if courier.HasField("shift_end") and micros(courier.shift_end) < wanted_us(job):
+        text = (
+            f"your shift ends before the pickup at {moment_text(wanted_us(job), state.time_zone)}: "
+            "go online again with a later shift_end, or give the job back"
+        )
+        raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)
+    confirmed = events_pb.ReservationConfirmed(job_id=job.job_id, courier_id=courier.courier_id)
+    drafts.add(reservation_confirmed=confirmed)
+    return job.job_id
+
+
+def give_back(state: MarketState, command: commands.GiveBackReservation, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Give a reserved job back. This has no consequence for the courier."""
+    job = _reserved_job(state, command.job_id, command.courier_id, Step.GIVE_BACK)
+    end(job, events_pb.RESERVATION_END_GIVEN_BACK, drafts, command.reason)
+    return job.job_id
+
+
+def end(
+    job: job_pb.Job, cause: events_pb.ReservationEnd, drafts: Drafts, reason: str = "", late_us: int | None = None
+) -> None:
+    """Draft the end of a reservation. ``late_us``: how late the courier would have arrived, in microseconds."""
+    event = drafts.add(
+        reservation_ended=events_pb.ReservationEnded(
+            job_id=job.job_id,
+            courier_id=job.reservation.courier_id,
+            cause=cause,
+            reason=reason,
+            late_by=None if late_us is None else duration(late_us),
+        )
+    )
+    if cause not in _OWN_ACTS:
+        event.reservation_ended.decision_id = drafts.new_id("reservation", event)
+
+
+def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
+    """Draft the end of the confirmed reservations of a courier who goes offline. Unconfirmed ones stay."""
+    for job in reserved_jobs(state, courier_id):
+        if job.reservation.state == CONFIRMED:
+            end(job, events_pb.RESERVATION_END_OFFLINE, drafts)
+
+
+def is_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+    """Return whether a courier has reserved the job, and it is too late to end the reservation for free."""
+    if not is_reserved(job):
+        return False
+    notice_us = reservation_notice_us(state.policy_of(job).jobs)
+    return job.reservation.state == CONFIRMED or wanted_us(job) - now_us <= notice_us
+
+
+def late_fee(
+    state: MarketState, job: job_pb.Job, by: job_pb.Actor, fault: job_pb.Fault, now_us: int
+) -> types_pb.Postings | None:
+    """Return the fee and the compensation for ending the job's reservation now, or None if that is free."""
+    if not is_late(state, job, now_us):
+        return None
+    row = consequence(state.policy_of(job).cancellations, job, by, fault)
+    return ledger.cancellation(job, job.reservation.courier_id, row)
+
+
+def end_with_terms(
+    state: MarketState,
+    job: job_pb.Job,
+    cause: events_pb.ReservationEnd,
+    reason: str,
+    drafts: Drafts,
+    fee: types_pb.Postings | None = None,
+) -> None:
+    """Draft the end of a reservation, or the withdrawal of its offer, for a cause that is not the courier's.
+
+    ``fee``: the result of ``late_fee``.
+    """
+    if is_reserved(job):
+        end(job, cause, drafts)
+        if fee is not None:
+            event = drafts.events[-1]
+            event.reservation_ended.postings.CopyFrom(fee)
+            event.reservation_ended.decision_id = drafts.new_id("cancellation", event)
+    elif job.reservation.state == OFFERED:
+        offer = state.reservation_offers[job.reservation.offer_id]
+        drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
+
+
+def request_confirmation(job: job_pb.Job, confirm_by_us: int, drafts: Drafts) -> None:
+    """Draft the request to the courier to confirm."""
+    event = drafts.add().confirmation_requested
+    event.job_id, event.courier_id = job.job_id, job.reservation.courier_id
+    set_time(event.pickup_time, wanted_us(job))
+    event.confirm_by_time.FromMicroseconds(confirm_by_us)
+
+
+def _answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str) -> events_pb.ReservationAnswered:
+    return events_pb.ReservationAnswered(
+        job_id=offer.jobs[0].job_id,
+        offer_id=offer.offer_id,
+        courier_id=offer.courier_id,
+        outcome=outcome,
+        reason=reason,
+    )
+
+
+def _reserved_job(state: MarketState, job_id: str, courier_id: str, step: Step) -> job_pb.Job:
+    """Return a job that the courier has reserved. Raise NotFound, NotYours or WrongState."""
+    job = state.job(job_id)
+    if job.state == job_pb.JOB_STATE_SCHEDULED and (
+        job.reservation.courier_id != courier_id or job.reservation.state not in RESERVED
+    ):
+        raise NotYours("NOT_YOUR_RESERVATION", f"you have not reserved job {job_id!r}", job_id=job_id)
+    next_state(job, step)
+    return job

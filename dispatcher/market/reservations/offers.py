@@ -1,0 +1,183 @@
+"""Choose the courier to whom a scheduled job is offered ahead of time, and fill in the offer."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from copy import copy
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
+from dispatcher.market.job_model.schedule import Trip, driving_us
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, keys_of, plan_stop, ready_us, visits_of, wanted_us
+from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
+from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
+from dispatcher.market.rounds.problem import problem_of
+from dispatcher.market.shared.reservations import reserved_jobs, scheduling_of
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rounds import job_row
+from dispatcher.market.state.set_aside import SetAside
+from dispatcher.market.travel.roads import courier_legs_us
+from dispatcher.market.travel.speeds import pace_of, travel_of
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from matching.edges.graph import Candidates
+from matching.filters.registry import EligibilityFilter
+from matching.problem import Problem, Sharing
+from matching.solve.candidates import eligible_pairs
+
+# A pickup at least this long after the end of a shift belongs to a later shift.
+REST_US = 8 * 3600 * SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The couriers who could reserve a job, cheapest first.
+
+    ``numbers``: the courier number for each courier index in ``candidates``.
+    ``removed``: how many couriers each eligibility filter removes.
+    """
+
+    candidates: Candidates
+    numbers: Ints
+    removed: dict[EligibilityFilter, int]
+
+
+def choose(
+    state: MarketState, job: job_pb.Job, moved: PositionDelta, set_aside: SetAside, busy: Collection[str], now_us: int
+) -> Choice:
+    """Compare the couriers online for a scheduled job by the costs of the policy.
+
+    A courier with jobs in progress starts from the end of their plan. Exclude couriers whose shift ends less than
+    REST_US before the pickup, who have declined the job, whose plan or reserved jobs overlap with it, or who are
+    ``busy`` with the offer of another scheduled job.
+    """
+    numbers = set_aside.present(state.columns.online_numbers())
+    reasons = _reasons_to_leave_out(state, job, numbers, busy)
+    numbers = numbers[reasons == 0]
+    return _choice(problem_of_reservation(state, job, numbers, moved, now_us), numbers, reasons, len(set_aside.stale))
+
+
+def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: PositionDelta, now_us: int) -> Choice:
+    """Check whether one courier can reserve a scheduled job, online or not.
+
+    Distance and earlier answers do not count, and neither do open offers of jobs at other times.
+    """
+    state = copy(state)
+    state.exclusions = {}
+    numbers = np.array([state.courier_index[courier_id]], np.int64)
+    offered = (offer.jobs[0].job_id for offer in state.reservation_offers.values() if offer.courier_id == courier_id)
+    is_busy = any(job_id != job.job_id and overlap(state, courier_id, job, state.jobs[job_id]) for job_id in offered)
+    reasons = _reasons_to_leave_out(state, job, numbers, [courier_id] if is_busy else [])
+    if state.couriers[courier_id].state == courier_pb.COURIER_STATE_OFFLINE:
+        reasons[reasons == EligibilityFilter.SHIFT_END] = 0  # the planned end of a past shift says nothing
+    numbers = numbers[reasons == 0]
+    problem = replace(problem_of_reservation(state, job, numbers, moved, now_us), max_reach_s=np.inf)
+    return _choice(problem, numbers, reasons, 0)
+
+
+def _choice(problem: Problem, numbers: Ints, reasons: Ints, stale: int) -> Choice:
+    """Return the candidates of a problem. ``reasons`` and ``stale`` describe the couriers who were excluded."""
+    candidates = eligible_pairs(problem)
+    removed = candidates.removed[0] + np.bincount(reasons[reasons > 0], minlength=candidates.removed.shape[1])
+    return Choice(candidates, numbers, removed_by_filter(removed, stale))
+
+
+def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, busy: Collection[str]) -> Ints:
+    """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
+    index, shift_end_us = state.courier_index, state.columns.shift_end_us
+    pickup_us = wanted_us(job)
+    # Leave out couriers whose shift ends shortly before the pickup: they need rest, and time to confirm.
+    rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
+    between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
+    reasons = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)
+    reasons[state.columns.end_us > pickup_us] = EligibilityFilter.RESERVED
+    online = set(numbers.tolist())
+    for courier_id in state.reserved:
+        overlaps = (overlap(state, courier_id, job, one) for one in reserved_jobs(state, courier_id))
+        if index[courier_id] in online and any(overlaps):
+            reasons[index[courier_id]] = EligibilityFilter.RESERVED
+    for courier_id in busy:
+        reasons[index[courier_id]] = EligibilityFilter.RESERVED
+    for courier_id in state.exclusions.get(job.job_id, ()):
+        reasons[index[courier_id]] = EligibilityFilter.DECLINED
+    found: Ints = reasons[numbers]
+    return found
+
+
+def problem_of_reservation(
+    state: MarketState, job: job_pb.Job, numbers: Ints, moved: PositionDelta, now_us: int
+) -> Problem:
+    """Return the matching problem of a scheduled job alone, as if its pickup was now.
+
+    The problem ignores destinations, queues of zones and ends of shifts. Callers compare the shift with the pickup.
+    """
+    row = job_row(job, state.job_rules, state.zones)._replace(
+        waiting_since_us=now_us,
+        ready_us=now_us,
+        promise_us=NEVER,
+        latest_pickup_us=NEVER,
+        ride_limit_us=NEVER,
+        queue_zone=-1,
+        stops=(),
+    )
+    problem = problem_of(state, numbers, np.zeros(numbers.size, bool), moved, now_us, {job.job_id: row})
+    anywhere, no_limit = np.full(numbers.size, np.nan), np.full(numbers.size, np.inf)
+    couriers = replace(
+        problem.couriers,
+        destination_latitude=anywhere,
+        destination_longitude=anywhere,
+        shift_left_s=no_limit,
+        reserved_in_s=no_limit,
+    )
+    return replace(problem, couriers=couriers, sharing=Sharing(), truncated=np.zeros(0, np.int64))
+
+
+def overlap(state: MarketState, courier_id: str, one: job_pb.Job, other: job_pb.Job) -> bool:
+    """Return whether a courier could not do both scheduled jobs, one after the other, and be in time."""
+    travel, pace = travel_of(state, courier_id), pace_of(state, courier_id, wanted_us(one))
+    first, second = (_own_trip(state, job, courier_id) for job in sorted((one, other), key=wanted_us))
+    end_us = first.times[LAST].left_us
+    (leg_us,) = driving_us(travel, first.visits[LAST].point, second.visits[:1], end_us, pace)
+    return end_us + leg_us + span(scheduling_of(state, one).slack) > second.times[FIRST].reached_us
+
+
+def _own_trip(state: MarketState, job: job_pb.Job, courier_id: str) -> Trip:
+    """Return the trip of a job for one courier, from when it is ready."""
+    legs_us = courier_legs_us(state, job, courier_id, wanted_us(job))
+    return Trip.of(visits_of(job, state.job_rules.usual_service_us), legs_us, ready_us(job))
+
+
+def fill_reservation_offer(
+    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice, now_us: int
+) -> None:
+    """Fill in an offer that has only its id, for the first courier of a choice."""
+    candidates, scheduling = choice.candidates, scheduling_of(state, job)
+    fill_jobs_and_pay(offer, state, [job], now_us)
+    set_time(offer.expire_time, now_us + span(scheduling.time_to_answer))
+    offer.time_to_answer.CopyFrom(scheduling.time_to_answer)
+    offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
+    offer.pickup_distance_metres = round(float(candidates.metres[0]))
+    set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
+    times = _own_trip(state, job, offer.courier_id).times
+    offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
+    _fill_reason(offer.reason, state, choice)
+
+
+def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choice) -> None:
+    candidates = choice.candidates
+    add_terms(reason, candidates, 0)
+    reason.cost = int(candidates.cost[0])
+    for edge in range(1, min(len(candidates), 1 + state.policy.matching.alternatives_kept)):
+        other = reason.alternatives.add(cost=int(candidates.cost[edge]))
+        other.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[edge])])]
+        set_span(other.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))
+        add_terms(other, candidates, edge)
+    reason.gates.extend(filter_counts(choice.removed))
+    reason.binding_gate = binding_filter(choice.removed)
+    reason.couriers_considered = len(candidates) + sum(choice.removed.values())
+    reason.couriers_eligible = len(candidates)

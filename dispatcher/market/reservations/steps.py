@@ -1,0 +1,303 @@
+"""Decide the next step of a scheduled job that couriers can reserve, when it falls due.
+
+The job is offered ahead of time. The courier who agrees is asked to confirm, and is assigned the job in time for the
+pickup. If a step fails, another courier gets the job: by another offer ahead of time, or by matching rounds. An
+operator can also choose who reserves a job, and take a reserved job from its courier.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core import commands
+from dispatcher.core.errors import NotFound, WrongState
+from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
+from dispatcher.market.job_model.stops import FIRST, places_of, wanted_us
+from dispatcher.market.reservations.decide import agree_ahead, end, end_with_terms, request_confirmation, time_out
+from dispatcher.market.reservations.offers import (
+    Choice,
+    choose,
+    choose_one,
+    fill_reservation_offer,
+    problem_of_reservation,
+)
+from dispatcher.market.rounds.availability import availability_at
+from dispatcher.market.rounds.filter_counts import filter_counts
+from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay
+from dispatcher.market.rounds.plan_checks import plan_with
+from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, record
+from dispatcher.market.shared.reservations import is_reserved, last_offer_us, next_look_us, scheduling_of
+from dispatcher.market.state.couriers import admission_problems
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.set_aside import SetAside
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from matching.filters.registry import EligibilityFilter
+from matching.solve.candidates import eligible_pairs
+
+# --- The next step
+
+# While no courier can reserve a job, retry after an eighth of the remaining time, clamped to these bounds.
+LEAST_SEARCH_US, MOST_SEARCH_US = 5 * 60 * SECOND, 3600 * SECOND
+# While a courier need not leave yet, check again after half of the remaining time, but wait at least this long.
+LEAST_WAIT_US = 2 * 60 * SECOND
+# A courier has at least this long to confirm.
+LEAST_ANSWER_US = 60 * SECOND
+# While the courier finishes another job, check again after half of its remaining time, but wait at least this long.
+BUSY_US = 60 * SECOND
+
+
+class _PickupLeg(NamedTuple):
+    """The leg of a courier to the pickup. ``free_us``: when the other jobs of the courier end (market time)."""
+
+    free_us: int
+    duration_us: int
+    metres: int
+
+
+@dataclass(frozen=True, slots=True)
+class ReservationStep:
+    """The next step of a scheduled ``job``. ``moved``, ``set_aside``: as for a matching round."""
+
+    state: MarketState
+    job: job_pb.Job
+    moved: PositionDelta
+    set_aside: SetAside
+    now_us: int
+    drafts: Drafts
+
+    def decide(self) -> None:
+        """Draft the events of the step."""
+        job, scheduling = self.job, self.state.policy.matching.scheduling
+        match job.reservation.state:
+            case job_pb.RESERVATION_STATE_OFFERED:
+                time_out(self.state.reservation_offers[job.reservation.offer_id], self.drafts)
+            case job_pb.RESERVATION_STATE_AGREED:
+                request_confirmation(job, self._confirm_by_us(), self.drafts)
+            case job_pb.RESERVATION_STATE_CONFIRMING:
+                end(job, events_pb.RESERVATION_END_NOT_CONFIRMED, self.drafts)
+            case job_pb.RESERVATION_STATE_CONFIRMED:
+                self._begin_in_time()
+            case _ if self.now_us >= self.state.queue_moment(job):
+                pass  # the job joins the queue anyway, for example because its goods are ready early
+            case _ if scheduling.HasField("offer_ahead") and self.now_us < last_offer_us(self.state.policy, job):
+                self._offer_ahead()
+            case _:
+                self._queue_in_time()
+
+    @property
+    def _pickup_us(self) -> int:
+        return wanted_us(self.job)
+
+    # --- nobody has reserved the job
+
+    def _offer_ahead(self) -> None:
+        """Offer the job to the best courier who can reserve it."""
+        state, job, drafts = self.state, self.job, self.drafts
+        busy = {offer.courier_id for offer in state.reservation_offers.values()}
+        now_offered = (
+            event.reservation_offered.offer for event in drafts.events if event.HasField("reservation_offered")
+        )
+        busy |= {offer.courier_id for offer in now_offered}
+        choice = choose(state, job, self.moved, self.set_aside, busy, self.now_us)
+        if len(choice.candidates):
+            event = drafts.add()
+            event.reservation_offered.job_id = job.job_id
+            offer = event.reservation_offered.offer
+            offer.offer_id = drafts.new_id("offer", event)
+            fill_reservation_offer(offer, state, job, choice, self.now_us)
+            if offer.reason.alternatives:
+                offer.reason.not_offered_decision_id = drafts.new_id("not offered", event)
+            return
+        last_us = last_offer_us(state.policy, job)
+        wait_us = min(max((last_us - self.now_us) // 8, LEAST_SEARCH_US), MOST_SEARCH_US)
+        next_us: int | None = self.now_us + wait_us
+        if self.now_us + wait_us >= last_us:
+            next_us = next_look_us(state.policy, job, last_us)
+        event = self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, next_us)
+        event.scheduling_postponed.gates.extend(filter_counts(choice.removed))
+
+    def _queue_in_time(self) -> None:
+        """Queue the job once the time left until the pickup is down to the expected wait plus the policy's slack."""
+        state, job = self.state, self.job
+        matching = state.policy.matching
+        if not matching.scheduling.HasField("eta_lead"):
+            self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
+            return
+        most_us = span(matching.scheduling.eta_lead)
+        found = availability_at(
+            state, places_of(job.spec)[FIRST].position, job.spec.kind, self.moved, self.now_us, self.set_aside
+        )
+        wait_us = most_us if found.wait_s is None else min(rounded_us(found.wait_s * SECOND), most_us)
+        lead_us = max(min(wait_us + span(matching.scheduling.slack), most_us), span(matching.lead_time))
+        start_us = self._pickup_us - lead_us
+        if self.now_us >= start_us:
+            self.drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id, expected_wait=duration(wait_us)))
+        else:
+            self._postpone(events_pb.POSTPONED_BECAUSE_COURIERS_NEAR, self._look_before(start_us), wait_us)
+
+    # --- a courier has reserved the job
+
+    def _confirm_by_us(self) -> int:
+        """Return the deadline to confirm: early enough to find another courier, but at least LEAST_ANSWER_US away."""
+        matching = self.state.policy.matching
+        latest_us = max(self._pickup_us - span(matching.lead_time), self.now_us + LEAST_ANSWER_US)
+        confirm_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
+        return min(self.now_us + confirm_us, latest_us)
+
+    def _begin_in_time(self) -> None:
+        """Give the job to its courier when they must leave, or to others if they cannot come in time."""
+        state, job, scheduling = self.state, self.job, scheduling_of(self.state, self.job)
+        courier = state.couriers[job.reservation.courier_id]
+        leg = self._pickup_leg(courier)
+        if leg is None:
+            end(job, events_pb.RESERVATION_END_UNABLE, self.drafts)
+            return
+        free_us, leg_us, _ = leg
+        late_us = free_us + leg_us - self._pickup_us
+        if late_us > span(scheduling.slack):
+            end(job, events_pb.RESERVATION_END_TOO_FAR, self.drafts, late_us=late_us)
+            return
+        leave_us = self._pickup_us - max(leg_us + span(scheduling.slack), span(state.policy.matching.lead_time))
+        if self.now_us < leave_us:
+            self._postpone(events_pb.POSTPONED_BECAUSE_TOO_EARLY, self._look_before(leave_us), leg_us)
+        elif courier.job_ids or courier.offer_id or self._begins_another(courier.courier_id):
+            next_us = max(self.now_us + BUSY_US, (self.now_us + free_us) // 2)
+            self._postpone(events_pb.POSTPONED_BECAUSE_COURIER_BUSY, next_us, leg_us)
+        else:
+            self._begin(courier, leg)
+
+    def _pickup_leg(self, courier: courier_pb.Courier) -> _PickupLeg | None:
+        """Return the courier's leg to the pickup, or None if they cannot do the job."""
+        state, job = self.state, self.job
+        number = state.courier_index[courier.courier_id]
+        if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
+            return None
+        if state.columns.shift_end_us[number] < self._pickup_us:
+            return None
+        problem = problem_of_reservation(state, job, np.array([number], np.int64), self.moved, self.now_us)
+        found = eligible_pairs(replace(problem, max_reach_s=np.inf))
+        if not len(found) or not np.isfinite(found.seconds[0]):
+            return None
+        free_us = self.now_us + rounded_us(float(problem.couriers.starts_in_s[0]) * SECOND)
+        return _PickupLeg(free_us, rounded_us(float(found.seconds[0]) * SECOND), round(float(found.metres[0])))
+
+    def _begins_another(self, courier_id: str) -> bool:
+        """Return whether the events drafted so far already begin another reserved job of the courier."""
+        return any(event.offer_made.offer.courier_id == courier_id for event in self.drafts.events)
+
+    def _begin(self, courier: courier_pb.Courier, leg: _PickupLeg) -> None:
+        """Draft the offer and its acceptance. The courier agreed when they reserved the job."""
+        state, job, drafts = self.state, self.job, self.drafts
+        drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
+        event = drafts.add()
+        offer = event.offer_made.offer
+        offer.offer_id = drafts.new_id("offer", event)
+        offer.courier_id, offer.reservation_offer_id = courier.courier_id, job.reservation.offer_id
+        fill_jobs_and_pay(offer, state, [job], self.now_us)
+        offer.plan.extend(plan_with(state, courier, job.job_id, self.moved, self.now_us).stops)
+        offer.pickup_distance_metres = leg.metres
+        set_span(offer.pickup_duration, leg.duration_us)
+        accept(state, offer, "the courier had reserved the job", self.now_us, drafts)
+
+    # --- looking again later
+
+    def _look_before(self, start_us: int) -> int:
+        """Return when to look at the job again, at the latest at ``start_us``."""
+        return min(self.now_us + max((start_us - self.now_us) // 2, LEAST_WAIT_US), start_us)
+
+    def _postpone(
+        self, because: events_pb.PostponedBecause, next_us: int | None, wait_us: int | None = None
+    ) -> events_pb.Event:
+        return self.drafts.add(
+            scheduling_postponed=events_pb.SchedulingPostponed(
+                job_id=self.job.job_id,
+                because=because,
+                next_time=None if next_us is None else timestamp(next_us),
+                expected_wait=None if wait_us is None else duration(wait_us),
+            )
+        )
+
+
+# --- Interventions
+
+_REFUSALS = {
+    EligibilityFilter.RESERVED: "they have reserved another job at that time, or consider the offer of one",
+    EligibilityFilter.SHIFT_END: "their shift ends before the pickup",
+}
+
+
+def take_reservation(
+    state: MarketState, job: job_pb.Job, kind: pb.InterventionKind, command: commands.Intervention, drafts: Drafts
+) -> None:
+    """Draft the record of the intervention, and the end of the reservation or its offer. Nobody is at fault."""
+    record(drafts, kind, command, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id)
+    end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
+
+
+def reserve_by_hand(
+    state: MarketState, job: job_pb.Job, command: commands.AssignJob | commands.ReassignJob, now_us: int, drafts: Drafts
+) -> None:
+    """Offer a scheduled job to a courier, or record that they have agreed. They confirm it as usual.
+
+    A courier who has reserved the job, or considers its offer, loses it.
+    """
+    chosen, former_id = command.assignment, job.reservation.courier_id
+    choice = _checked_choice(state, job, chosen, now_us)
+    is_taken = former_id not in ("", chosen.courier_id)
+    if is_taken:
+        take_reservation(state, job, pb.INTERVENTION_KIND_REASSIGN_JOB, command, drafts)
+    has_agreed = chosen.mode == pb.ASSIGNMENT_MODE_AGREED
+    # Draft a separate record, so that neither courier learns the other's id.
+    decision_id = record(
+        drafts,
+        pb.INTERVENTION_KIND_ASSIGN_JOB,
+        command,
+        job_ids=[job.job_id],
+        client_id="" if is_taken else job.client_id,
+        courier_id=chosen.courier_id,
+        mode=chosen.mode,
+        evidence=chosen.evidence if has_agreed else "",
+    )
+    if former_id == chosen.courier_id:
+        end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
+    event = drafts.add()
+    event.reservation_offered.job_id = job.job_id
+    offer = event.reservation_offered.offer
+    offer.offer_id, offer.intervention_decision_id = drafts.new_id("offer", event), decision_id
+    fill_reservation_offer(offer, state, job, choice, now_us)
+    offer.ClearField("reason")  # no costs were compared
+    # An open offer keeps the job out of the queue.
+    expires_us = min(micros(offer.expire_time), max(state.queue_moment(job), now_us + LEAST_ANSWER_US))
+    set_time(offer.expire_time, expires_us)
+    set_span(offer.time_to_answer, expires_us - now_us)
+    if has_agreed:
+        agree_ahead(offer, AGREED_WITH_OPERATOR, drafts)
+
+
+def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Choice:
+    """Return the chosen courier as a candidate. Raise a DispatchError if they cannot reserve the job."""
+    courier_id = chosen.courier_id
+    if courier_id not in state.couriers:
+        text = f"courier {courier_id!r} has never been online, so their vehicle is unknown: ask them to go online once"
+        raise NotFound("courier", courier_id, text)
+    if courier_id == job.reservation.courier_id and is_reserved(job):
+        raise WrongState("ALREADY_ASSIGNED", "the courier has already reserved this job", job_id=job.job_id)
+    if state.account(courier_id).is_restricted:
+        raise WrongState("CANNOT_RESERVE", "the courier's account is restricted", courier_id=courier_id)
+    if problems := list(admission_problems(state.policy, state.admissions.get(courier_id), wanted_us(job))):
+        text = f"the courier is not admitted at the time of the pickup. {' '.join(problems)}"
+        raise WrongState("CANNOT_RESERVE", text, courier_id=courier_id)
+    choice = choose_one(state, job, courier_id, state.position_delta(courier_id, chosen.seen), now_us)
+    if not len(choice.candidates):
+        reasons = (_REFUSALS.get(one, f"they do not pass the filter {one.name.lower()}") for one in choice.removed)
+        text = f"the courier cannot reserve this job: {'; '.join(reasons) or 'they cannot reach the pickup'}"
+        raise WrongState("CANNOT_RESERVE", text, courier_id=courier_id)
+    return choice

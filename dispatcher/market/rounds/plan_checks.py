@@ -1,0 +1,291 @@
+"""Check whether a courier can do a plan now, with the eligibility filters that rounds use.
+
+The market checks a plan when an offer is accepted, an operator assigns a job, a reserved job begins, a job
+changes, or a report departs from the plan. A round's own check holds for as long as ``basis_changed`` is false.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from copy import copy
+from dataclasses import dataclass
+
+import numpy as np
+
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, rounded_us
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import NEVER, StopKey, key_of, keys_of, plan_stop, stop_text
+from dispatcher.market.rounds.problem import problem_of
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rounds import job_row
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import oversight_service_pb2 as pb
+from matching.filters.checks import Violation
+from matching.filters.plan_check import best_orders, check_plan
+from matching.filters.registry import Capacity, Promise, Reserved, Zone
+from matching.problem import Insertion, Problem
+from matching.schedule import orders
+
+# Nobody can override these constraints, because people or goods would not fit into the vehicle.
+CAPACITY = frozenset(constraint.name for constraint in Capacity.constraints)
+# The maximum number of stop orders that get a full check.
+MOST_CHECKED = 20
+# An offer survives a delay of this many seconds, besides the time to answer it.
+GRACE_S = 120
+
+# Returns those violations of a checked plan that count against it.
+Judge = Callable[[pb.CheckPlanResponse], Iterable[pb.PlanViolation]]
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The stops of a courier in order, with ETAs, and the violations that count against them."""
+
+    stops: list[job_pb.PlanStop]
+    broken: list[pb.PlanViolation]
+
+    @property
+    def overload(self) -> float:
+        """The persons, parcels and grams beyond the capacity, added up."""
+        return sum(one.amount for one in self.broken if one.constraint in CAPACITY)
+
+
+def _all_count(checked: pb.CheckPlanResponse) -> Iterable[pb.PlanViolation]:
+    return checked.violations
+
+
+@dataclass(frozen=True, slots=True)
+class PlanProblem:
+    """The routing problem of one courier with extra jobs. ``check`` evaluates one order of all stops.
+
+    ``stops``: the problem's points. The courier's accepted stops come first, then the stops of the new jobs.
+    ``accepted``, ``new``: the number of accepted stops, and of the stops of each new job.
+    """
+
+    problem: Problem
+    stops: list[StopKey]
+    accepted: int
+    new: tuple[int, ...]
+    now_us: int
+
+    @classmethod
+    def of(
+        cls, state: MarketState, courier: courier_pb.Courier, new: list[str], moved: PositionDelta, now_us: int
+    ) -> PlanProblem:
+        """Return the problem of a courier. Raise WrongState if the courier is offline."""
+        if courier.state == courier_pb.COURIER_STATE_OFFLINE:
+            raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier.courier_id)
+        accepted = [key_of(stop) for stop in courier.plan]
+        of_new = [keys_of(state.jobs[job_id]) for job_id in new]
+        numbers = np.array([state.courier_index[courier.courier_id]], np.int64)
+        rows = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in new}
+        problem = problem_of(state, numbers, np.array([bool(accepted)]), moved, now_us, rows)
+        stops = [*accepted, *(stop for stops in of_new for stop in stops)]
+        return cls(problem, stops, len(accepted), tuple(map(len, of_new)), now_us)
+
+    @classmethod
+    def holding(
+        cls, state: MarketState, job: job_pb.Job, stops: Iterable[StopKey], moved: PositionDelta, now_us: int
+    ) -> PlanProblem:
+        """Return the problem of a job's courier as in ``state_with``."""
+        changed = state_with(state, job, stops)
+        return cls.of(changed, changed.couriers[job.courier_id], [], moved, now_us)
+
+    def check(self, order: Ints) -> pb.CheckPlanResponse:
+        """Return the stops with ETAs, and the violated constraints.
+
+        ``order``: indices of ``stops``.
+        """
+        checked = check_plan(self.problem, 0, np.arange(len(self.new)), order)
+        response = pb.CheckPlanResponse()
+        for point, moment in zip(order.tolist(), checked.served_s.tolist(), strict=True):
+            response.stops.append(plan_stop(self.stops[point], self.now_us + rounded_us(moment * SECOND)))
+        response.violations.extend(self._violation(violation) for violation in checked.violations)
+        return response
+
+    def plan(self, order: Ints | None = None, judge: Judge = _all_count) -> Plan:
+        """Return the plan with the stops in an order; by default in that of ``stops``."""
+        checked = self.check(np.arange(len(self.stops)) if order is None else order)
+        return Plan(list(checked.stops), list(judge(checked)))
+
+    def best(self, tried: Ints, judge: Judge = _all_count, usual: Ints | None = None, spared_job_id: str = "") -> Plan:
+        """Return the plan in the ``usual`` order if that breaks nothing, and else in the best of all orders.
+
+        ``tried`` (Q, N): other orders. The best one fits into the vehicle, has the fewest violations, of which the
+        fewest are at the stops of ``spared_job_id``, and ends first.
+        """
+        plans = [] if usual is None else [self.plan(usual, judge)]
+        if plans and not plans[0].broken:
+            return plans[0]
+        if len(tried) > MOST_CHECKED:
+            tried = best_orders(self.problem, 0, np.arange(len(self.new)), tried, MOST_CHECKED)
+
+        def rank(plan: Plan) -> tuple[float, int, int, int]:
+            spared = sum(one.job_id == spared_job_id for one in plan.broken)
+            return plan.overload, len(plan.broken), spared, micros(plan.stops[-1].expected_time)
+
+        return min([*plans, *(self.plan(order, judge) for order in tried)], key=rank)
+
+    def _violation(self, violation: Violation) -> pb.PlanViolation:
+        job_id = self.stops[violation.point].job_id
+        name, sentence = violation.constraint
+        text = f"{job_id}: {sentence.format(amount=violation.amount)}"
+        return pb.PlanViolation(constraint=name, job_id=job_id, amount=violation.amount, sentence=text)
+
+
+def state_with(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) -> MarketState:
+    """Return a copy of the state with this record of a job, whose courier has only these stops and their jobs."""
+    courier = copied(state.couriers[job.courier_id])
+    del courier.plan[:]
+    courier.plan.extend(map(plan_stop, stops))
+    courier.job_ids[:] = dict.fromkeys(stop.job_id for stop in courier.plan)
+    offered = [one.job_id for one in state.offers[courier.offer_id].jobs] if courier.offer_id else []
+    changed = copy(state)
+    changed.jobs = {job_id: state.jobs[job_id] for job_id in (*courier.job_ids, *offered)} | {job.job_id: job}
+    changed.itineraries, changed.couriers = {}, {courier.courier_id: courier}
+    changed.columns = copy(state.columns)
+    changed.columns.plans = {}
+    return changed
+
+
+def most_jobs(state: MarketState, offered: int = 1) -> int:
+    """Return how many jobs a courier may hold after accepting an offer of this many."""
+    sharing = state.policy.matching.sharing
+    return max(sharing.jobs_per_courier if sharing.under_way else min(offered, sharing.jobs_per_offer), 1)
+
+
+# --- Plans with more jobs
+
+
+def plan_with(state: MarketState, courier: courier_pb.Courier, job_id: str, moved: PositionDelta, now_us: int) -> Plan:
+    """Return the courier's best plan with one more job, with all its violations."""
+    problem = PlanProblem.of(state, courier, [job_id], moved, now_us)
+    return problem.best(_orders(state, courier, problem))
+
+
+def _orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
+    """Return the orders to try. New stops come between accepted ones if the policy or the courier allows it."""
+    appends = problem.problem.sharing.insertion is Insertion.APPEND and not courier.may_reorder
+    insertion = Insertion.APPEND if appends else Insertion.INSERT
+    return orders(problem.accepted, problem.new, insertion, state.policy.matching.sharing.frozen_stops)
+
+
+def basis_changed(state: MarketState, courier: courier_pb.Courier, sequence: int, policy_version: int) -> bool:
+    """Return whether the policy, the zones, or a job that the courier holds or has reserved changed after an event.
+
+    A job that has left the courier only shortens the plan.
+    """
+    job_ids = (*courier.job_ids, *state.reserved.get(courier.courier_id, ()))
+    return (
+        state.policy.version != policy_version
+        or state.zones_sequence > sequence
+        or any(state.jobs[job_id].sequence > sequence for job_id in job_ids)
+    )
+
+
+def plan_of_offer(state: MarketState, offer: offer_pb.Offer, moved: PositionDelta, now_us: int) -> Plan:
+    """Return the plan that accepting an open offer would give now: in the offered order, or else in the best one."""
+    courier, job_ids = state.couriers[offer.courier_id], [offered.job_id for offered in offer.jobs]
+    problem = PlanProblem.of(state, courier, job_ids, moved, now_us)
+    offered_us = {key_of(stop): micros(stop.expected_time) for stop in offer.plan}
+    usual = np.array([problem.stops.index(stop) for stop in offered_us if stop in problem.stops], np.int64)
+    grace_s = GRACE_S + (now_us - micros(offer.make_time)) / SECOND
+    has_new_zones = state.zones_sequence > (offer.round_sequence or state.jobs[job_ids[0]].sequence)
+    reserved_us = state.columns.reserved_us.item(state.courier_index[offer.courier_id])
+
+    def new_violations(checked: pb.CheckPlanResponse) -> Iterable[pb.PlanViolation]:
+        """Leave out what was known when the offer was made, such as the violations that an operator has accepted."""
+        delays_us = (micros(stop.expected_time) - offered_us.get(key_of(stop), NEVER) for stop in checked.stops)
+        is_delayed = max(delays_us) > grace_s * SECOND
+        for one in checked.violations:
+            if one.constraint in CAPACITY or (one.constraint == Zone.constraint.name and has_new_zones):
+                yield one
+            elif one.amount > grace_s and one.constraint != Promise.promise.name:  # the policy lets rounds break it
+                is_new = one.constraint == Reserved.constraint.name and reserved_us != micros(
+                    offer.reserved_pickup_time
+                )
+                if is_delayed or is_new:
+                    yield one
+
+    tried = _orders(state, courier, problem)
+    return problem.best(tried, new_violations, usual if usual.size == len(problem.stops) else None)
+
+
+def why_withdrawn(state: MarketState, offer: offer_pb.Offer, plan: Plan) -> str:
+    """Return why a courier can no longer accept an offer whose plan would be ``plan``, or an empty text."""
+    if len({stop.job_id for stop in plan.stops}) > most_jobs(state, len(offer.jobs)):
+        return "the policy no longer allows so many jobs at once"
+    if plan.overload:
+        return "your vehicle no longer has room for it"
+    if any(one.constraint == Zone.constraint.name for one in plan.broken):
+        return Zone.why_no_offer
+    return "your plan has changed, and you could no longer serve all stops in time" if plan.broken else ""
+
+
+# --- Plans that people propose
+
+
+def check(
+    state: MarketState,
+    courier_id: str,
+    stops: Sequence[job_pb.PlanStop],
+    moved: PositionDelta,
+    now_us: int,
+    *,
+    only_accepted: bool = False,
+) -> pb.CheckPlanResponse:
+    """Return the stops with ETAs, and each violated constraint with its amount. Changes nothing.
+
+    ``only_accepted``: refuse stops of jobs that the courier has not accepted. ETAs from several positions
+    would reveal where the stops are.
+    """
+    courier = state.courier(courier_id)
+    if only_accepted:
+        _check_accepted(courier, stops)
+    problem = PlanProblem.of(state, courier, _new_jobs(state, courier, stops), moved, now_us)
+    order = np.array([_point_index(stop, problem.stops) for stop in stops], np.int64)
+    if np.unique(order).size < order.size:
+        raise InvalidField("stops", "must not hold the same stop twice", "STOP_TWICE")
+    return problem.check(order)
+
+
+def _check_accepted(courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> None:
+    """Raise WrongState if a stop belongs to a job that the courier has not accepted, or that does not exist."""
+    for stop in stops:
+        if stop.job_id not in courier.job_ids:
+            text = (
+                f"you have no job {stop.job_id!r} in progress: check only stops of jobs that you have accepted. "
+                "Each offer contains its plan, with the expected times"
+            )
+            raise WrongState("JOB_NOT_ACCEPTED", text, job_id=stop.job_id)
+
+
+def _new_jobs(state: MarketState, courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> list[str]:
+    """Return the jobs of the plan that the courier does not hold yet, in the order of their first stops."""
+    new: list[str] = []
+    for stop in stops:
+        job = state.job(stop.job_id)
+        if job.state in lifecycle.TERMINAL or job.state == lifecycle.QUOTED:
+            raise WrongState("JOB_STATE", f"job {job.job_id!r} is {lifecycle.state_name(job.state)}", job_id=job.job_id)
+        if stop.job_id not in courier.job_ids and stop.job_id not in new:
+            new.append(stop.job_id)
+    return new
+
+
+def _point_index(stop: job_pb.PlanStop, stops: Sequence[StopKey]) -> int:
+    """Return the index of a stop among the points of the problem."""
+    if not stop.kind:
+        raise InvalidField("stops.kind", "must be pickup, drop-off or between", "STOP_KIND")
+    key = key_of(stop)
+    if key in stops and (plan_stop(key).kind, plan_stop(key).number) == (stop.kind, stop.number):
+        return stops.index(key)
+    text = (
+        f"must not hold the {stop_text(key.number)} of {stop.job_id!r}: it is already done, or the job has no such stop"
+    )
+    raise InvalidField("stops", text, "STOP_DONE")

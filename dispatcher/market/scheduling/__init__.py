@@ -1,1 +1,0 @@
-"""Jobs for later: reservations by couriers, and recurring series."""

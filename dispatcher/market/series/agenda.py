@@ -1,0 +1,125 @@
+"""Track which pickups of a series are used, and which are still to come.
+
+A series uses each pickup once: it places a job, misses the pickup or skips its date. ``used_count`` counts the used
+pickups under all rules that the series has had, and COUNT limits this number. The record lists the used pickups of the
+last days. Each of them stands for one pickup of the present rule. So a change neither doubles nor loses a pickup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice, takewhile
+
+from dispatcher.core.times import DAY_US, SECOND, micros, set_time, timestamp
+from dispatcher.market.series.recurrence import Pickups
+from gig.v1 import series_pb2 as series_pb
+
+PLACED, CANCELLED, NO_JOB = (
+    series_pb.PICKUP_OUTCOME_PLACED,
+    series_pb.PICKUP_OUTCOME_CANCELLED,
+    series_pb.PICKUP_OUTCOME_NO_JOB,
+)
+# How many upcoming pickups the record of a series lists.
+LISTED = 5
+# A pickup that a change moves across midnight by at most this time remains the same pickup.
+NEAR_US = 4 * 3600 * SECOND
+# Two times of the same date are less than this apart, also in different time zones.
+_SAME_DATE_US = 2 * DAY_US
+
+
+class Agenda:
+    """Reads and edits the record of a series. Times are market times in microseconds."""
+
+    def __init__(self, series: series_pb.JobSeries) -> None:
+        """``series``: a record that the caller owns. Raise InvalidField for an invalid recurrence."""
+        self.series, self.pickups = series, Pickups(series.spec, series.recurrence)
+        if not series.HasField("used_until_time"):
+            series.used_until_time.CopyFrom(series.create_time)
+            if series.next_times:
+                self.use_until(micros(series.next_times[0]), PLACED)
+
+    def upcoming(self) -> Iterator[int]:
+        """Yield the pickups that need a job, in order."""
+        series, count, used = self.series, self.pickups.count, self._used()
+        left = None if count is None else count - series.used_count
+        skipped, last_used_us = set(series.recurrence.skipped_dates), max(used, default=0)
+        for at_us in self.pickups.since(micros(series.used_until_time)):
+            if at_us in used:
+                is_wanted = used[at_us].outcome == NO_JOB
+            elif left is None:
+                is_wanted = True
+            else:
+                is_wanted, left = left > 0, left - 1
+                if not is_wanted and at_us > last_used_us:
+                    return
+            if is_wanted and self._date(at_us) not in skipped:
+                yield at_us
+
+    def next_times(self) -> list[int]:
+        """Return the upcoming pickups that the record lists."""
+        return list(islice(self.upcoming(), LISTED))
+
+    def use(self, pickup_us: int, job_id: str) -> None:
+        """Use a pickup and the skipped ones before it. ``job_id``: empty if the market could not place its job."""
+        used = self._used().get(pickup_us) or self._add(pickup_us, NO_JOB)
+        used.CopyFrom(self._record(pickup_us, PLACED if job_id else NO_JOB))
+        used.job_id = job_id
+        self.use_until(pickup_us + 1)
+
+    def use_until(self, end_us: int, outcome: series_pb.PickupOutcome = NO_JOB) -> None:
+        """Use all pickups before a time, and forget those that no change can concern any more."""
+        series, used = self.series, self._used()
+        from_us = micros(series.used_until_time)
+        for at_us in takewhile(lambda at_us: at_us < end_us, self.pickups.since(from_us)):
+            if at_us not in used and (self.pickups.count is None or series.used_count < self.pickups.count):
+                self._add(at_us, NO_JOB if self._date(at_us) in series.recurrence.skipped_dates else outcome)
+        set_time(series.used_until_time, max(from_us, end_us))
+        # The present is at most a day before the end.
+        kept = [one for one in series.used if micros(one.pickup_time) >= end_us - DAY_US - _SAME_DATE_US]
+        del series.used[:]
+        series.used.extend(kept)
+
+    def reopen(self, now_us: int, has_other_places: bool) -> None:
+        """After a change, look at all future pickups again.
+
+        A cancelled job stays cancelled, unless its pickup now has another time or the job has other places.
+        """
+        set_time(self.series.used_until_time, now_us)
+        for at_us, used in self._used().items():
+            if used.outcome == CANCELLED and (has_other_places or at_us != micros(used.pickup_time)):
+                used.outcome = NO_JOB
+
+    def _used(self) -> dict[int, series_pb.UsedPickup]:
+        """Return the used pickups, by the pickup of the present rule for which each stands.
+
+        This is the nearest pickup that is on the same date or within NEAR_US. Placed jobs choose first.
+        """
+        used = self.series.used
+        if not used:
+            return {}
+        times = [micros(one.pickup_time) for one in used]
+        end_us = max(times) + _SAME_DATE_US
+        around = takewhile(lambda at_us: at_us < end_us, self.pickups.since(min(times) - _SAME_DATE_US))
+        dates = {at_us: self._date(at_us) for at_us in around}
+        pairs = sorted(
+            (one.outcome != PLACED, abs(at_us - times[index]), at_us, index)
+            for index, one in enumerate(used)
+            for at_us, day in dates.items()
+            if day == one.date or abs(at_us - times[index]) <= NEAR_US
+        )
+        chosen: dict[int, int] = {}
+        for _, _, at_us, index in pairs:
+            if at_us not in chosen and index not in chosen.values():
+                chosen[at_us] = index
+        return {at_us: used[index] for at_us, index in chosen.items()}
+
+    def _add(self, pickup_us: int, outcome: series_pb.PickupOutcome) -> series_pb.UsedPickup:
+        self.series.used_count += 1
+        self.series.used.append(self._record(pickup_us, outcome))
+        return self.series.used[-1]
+
+    def _record(self, pickup_us: int, outcome: series_pb.PickupOutcome) -> series_pb.UsedPickup:
+        return series_pb.UsedPickup(pickup_time=timestamp(pickup_us), date=self._date(pickup_us), outcome=outcome)
+
+    def _date(self, time_us: int) -> str:
+        return self.pickups.date_of(time_us).isoformat()

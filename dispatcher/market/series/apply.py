@@ -1,0 +1,24 @@
+"""Apply events about series of jobs."""
+
+from __future__ import annotations
+
+from dispatcher.core.messages import copied
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.series import place_us
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import series_pb2 as series_pb
+
+
+def series_recorded(state: MarketState, event: events_pb.Event) -> None:
+    """Replace the record of a series, and schedule its next job."""
+    series = copied(getattr(event, event.WhichOneof("body")).series)
+    state.series.put(series)
+    push_series(state, series)
+
+
+def push_series(state: MarketState, series: series_pb.JobSeries) -> None:
+    """Schedule the next job of a series, if there is one."""
+    at_us = place_us(series, state.policy)
+    if at_us is not None:
+        state.push_due(at_us, Due.SERIES, series.series_id)

@@ -1,0 +1,242 @@
+"""Series of jobs: create, change, skip a date, end, and place the jobs that are due."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import date, timedelta
+from itertools import takewhile
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.ids import derived_id
+from dispatcher.core.messages import copied
+from dispatcher.core.times import DAY_US, micros, timestamp
+from dispatcher.market.job_model.stops import FIRST, field_of, places_of, stops_of
+from dispatcher.market.jobs import decide as jobs
+from dispatcher.market.series.agenda import Agenda
+from dispatcher.market.series.recurrence import FIELD
+from dispatcher.market.shared.client_limits import limits_of
+from dispatcher.market.shared.job_checks import PAST_PICKUP_US
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.series import place_us
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Commands of clients
+
+# A series must have a pickup within this many days, and cannot skip a later date. The bound also limits the work of a
+# call, because a rule yields its dates one by one.
+HORIZON_DAYS = 366
+
+
+def create(state: MarketState, command: commands.CreateSeries, now_us: int, drafts: Drafts) -> str:
+    """Create a series. Refuse it if the market would refuse its first job."""
+    active = sum(not series.HasField("end_time") for series in state.series.of_client(command.client_id))
+    if active >= (limit := limits_of(state, command.client_id).series):
+        text = (
+            f"you have {active} series, and at most {limit} are possible: end one of them first, or ask an operator to "
+            f"raise the limit with: gig limits set {command.client_id} --series NUMBER"
+        )
+        raise WrongState("TOO_MANY_SERIES", text, client_id=command.client_id)
+    series = series_pb.JobSeries(
+        series_id=command.series_id,
+        client_id=command.client_id,
+        spec=command.spec,
+        recurrence=command.recurrence,
+        create_time=timestamp(now_us),
+    )
+    series.recurrence.time_zone = series.recurrence.time_zone or state.time_zone.key
+    _plan(state, _checked_agenda(series, now_us, now_us, "must not be in the past"), now_us)
+    drafts.add(series_created=events_pb.SeriesCreated(series=series))
+    return command.series_id
+
+
+def change(state: MarketState, command: commands.ChangeSeries, now_us: int, drafts: Drafts) -> str:
+    """Change the jobs of a series that are not placed yet. Its used pickups and skipped dates stay."""
+    before = _active_series(state, command.series_id, command.client_id)
+    series = copied(before)
+    Agenda(series).use_until(now_us)
+    if (overdue_us := micros(series.next_times[0])) < now_us:
+        _miss(series, overdue_us, _outage(state, now_us))
+    series.spec.CopyFrom(command.spec)
+    series.recurrence.CopyFrom(command.recurrence)
+    series.recurrence.time_zone = series.recurrence.time_zone or before.recurrence.time_zone
+    agenda = _checked_agenda(series, now_us, 0, "must not be before 1970")
+    old, new = before.recurrence, series.recurrence
+    # Only a change of nothing else takes skipped dates back: a caller who writes a new rule may not know them.
+    is_same = (before.spec, old.rule, old.time_zone) == (series.spec, new.rule, new.time_zone)
+    _skip(agenda, () if is_same else old.skipped_dates, now_us)
+    agenda.reopen(now_us, has_other_places=_positions(before.spec) != _positions(series.spec))
+    _plan(state, agenda, now_us)
+    drafts.add(series_changed=events_pb.SeriesChanged(series=series))
+    return command.series_id
+
+
+def skip_date(state: MarketState, command: commands.SkipSeriesDate, now_us: int, drafts: Drafts) -> str:
+    """Skip the jobs of one date that are not placed yet."""
+    series = copied(_active_series(state, command.series_id, command.client_id))
+    agenda = Agenda(series)
+    today = agenda.pickups.date_of(now_us)
+    day = _date_to_skip("date", command.date, today)
+    if day < today or day not in takewhile(lambda one: one <= day, map(agenda.pickups.date_of, agenda.upcoming())):
+        text = f"the series has no job to place on {command.date}: cancel the job if it is already placed"
+        raise WrongState("NOTHING_TO_SKIP", text, series_id=series.series_id)
+    _skip(agenda, [command.date], now_us)
+    set_next(series, agenda.next_times(), now_us)
+    drafts.add(series_changed=events_pb.SeriesChanged(series=series, skipped_date=command.date))
+    return command.series_id
+
+
+def end(state: MarketState, command: commands.EndSeries, now_us: int, drafts: Drafts) -> str:
+    """End a series. Jobs that are already placed stay."""
+    series = copied(_active_series(state, command.series_id, command.client_id))
+    set_next(series, (), now_us)
+    drafts.add(series_ended=events_pb.SeriesEnded(series=series))
+    return command.series_id
+
+
+def set_next(series: series_pb.JobSeries, next_us: Sequence[int], now_us: int) -> None:
+    """Set the next pickups of a series. Without any, it ends now."""
+    del series.next_times[:]
+    series.next_times.extend(map(timestamp, next_us))
+    if not next_us:
+        series.end_time.CopyFrom(timestamp(now_us))
+
+
+def _active_series(state: MarketState, series_id: str, client_id: str) -> series_pb.JobSeries:
+    """Return a series of the client. Raise NotFound, NotYours, or WrongState after its end."""
+    series = state.series.by_id.get(series_id)
+    if series is None:
+        raise NotFound("series", series_id)
+    if series.client_id != client_id:
+        raise NotYours("NOT_YOUR_SERIES", f"series {series_id!r} belongs to another client", series_id=series_id)
+    if series.HasField("end_time"):
+        raise WrongState("SERIES_ENDED", f"series {series_id!r} has ended: create another one", series_id=series_id)
+    return series
+
+
+def _checked_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, too_early: str) -> Agenda:
+    """Return the agenda of a series that a client has written. Raise InvalidField."""
+    first, field = stops_of(series.spec)[FIRST], field_of(FIRST, "after")
+    if not first.HasField("after"):
+        raise InvalidField(field, "is required: it is the first pickup of the series")
+    if micros(first.after) < earliest_us:
+        raise InvalidField(field, too_early, "PAST_SCHEDULE")
+    if micros(first.after) > now_us + HORIZON_DAYS * DAY_US:
+        raise InvalidField(field, f"must be within {HORIZON_DAYS} days", "NO_PICKUP")
+    agenda = Agenda(series)
+    for index, skipped in enumerate(series.recurrence.skipped_dates):
+        _date_to_skip(f"recurrence.skipped_dates[{index}]", skipped, agenda.pickups.date_of(now_us))
+    return agenda
+
+
+def _skip(agenda: Agenda, dates: Sequence[str], now_us: int) -> None:
+    """Add dates to those that a series skips, and remove the past ones."""
+    agenda.use_until(min(now_us, micros(agenda.series.next_times[0])))
+    skipped, today = agenda.series.recurrence.skipped_dates, agenda.pickups.date_of(now_us).isoformat()
+    skipped[:] = sorted(day for day in {*skipped, *dates} if day >= today)
+
+
+def _date_to_skip(field: str, text: str, today: date) -> date:
+    """Return a date to skip. Raise InvalidField for ``field`` if it is invalid or beyond the horizon."""
+    try:
+        day = date.fromisoformat(text)
+    except ValueError as error:
+        raise InvalidField(field, "must be a date such as 2027-01-06") from error
+    last = today + timedelta(days=HORIZON_DAYS)
+    if day > last:
+        raise InvalidField(field, f"must be within {HORIZON_DAYS} days: {last} at the latest")
+    return day
+
+
+def _positions(spec: job_pb.JobSpec) -> list[types_pb.Position]:
+    return [place.position for place in places_of(spec)]
+
+
+def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
+    """Set the next pickups. Raise an error if there are none, or if the market would refuse the next job."""
+    series, next_us = agenda.series, agenda.next_times()
+    if not next_us or next_us[0] > now_us + HORIZON_DAYS * DAY_US:
+        text = "has no further pickup within a year"
+        if agenda.pickups.count is not None and series.used_count >= agenda.pickups.count:
+            text = f"COUNT must be more than {series.used_count}, because it includes the pickups so far"
+        raise InvalidField(FIELD, text, "NO_PICKUP")
+    set_next(series, next_us, now_us)
+    placed_us = max(now_us, place_us(series, state.policy) or 0)
+    first = commands.PlaceJob(job_id="", client_id=series.client_id, spec=agenda.pickups.job_at(next_us[0]))
+    jobs.place(state, first, placed_us, Drafts(state, placed_us))
+
+
+# --- Jobs that are due
+
+# How many missed pickups the record of a series lists.
+MOST_MISSED = 10
+
+
+def place_due_jobs(state: MarketState, series_id: str, now_us: int, drafts: Drafts) -> None:
+    """Place each job of a series that is due, and draft an entry for each that cannot be placed."""
+    series = state.series.by_id[series_id]
+    while (at_us := place_us(series, state.policy)) is not None and at_us <= now_us:
+        series = _place_next(state, copied(series), now_us, drafts)
+
+
+def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, drafts: Drafts) -> series_pb.JobSeries:
+    """Place the next job of a series. Return the changed record.
+
+    The series ends if its recurrence is no longer valid, for example because a time zone has been removed.
+    """
+    pickup_us, later, job_id, reason = micros(series.next_times[0]), list[int](), "", ""
+    try:
+        agenda = Agenda(series)
+        if pickup_us < now_us - PAST_PICKUP_US:
+            reason = _outage(state, now_us)  # one entry stands for all pickups of an outage
+            agenda.use_until(now_us - PAST_PICKUP_US)
+        else:
+            job_id, reason = _place(state, series, agenda.pickups.job_at(pickup_us), now_us, drafts)
+            agenda.use(pickup_us, job_id)
+        later = agenda.next_times()
+    except InvalidField as error:
+        reason = error.message
+    set_next(series, later, now_us)
+    series.last_time.CopyFrom(timestamp(pickup_us))
+    # A second attempt after a change replaces the entry of the first one.
+    missed = [one for one in series.missed if one.pickup_time != series.last_time]
+    del series.missed[:]
+    series.missed.extend(missed)
+    if reason:
+        _miss(series, pickup_us, reason)
+    drafts.add(
+        series_continued=events_pb.SeriesContinued(
+            series=series, pickup_time=series.last_time, job_id=job_id, reason=reason
+        )
+    )
+    return series
+
+
+def _place(
+    state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, now_us: int, drafts: Drafts
+) -> tuple[str, str]:
+    """Draft the job of a pickup. Return its id and "", or "" and the reason why the market refuses it."""
+    first = len(drafts.events)
+    # The pickup time cannot identify the job, because a cancelled job can be placed again.
+    job_id = derived_id(state.market_id, state.secret, "series", series.series_id, str(state.sequence + first))
+    try:
+        jobs.place(state, commands.PlaceJob(job_id=job_id, client_id=series.client_id, spec=spec), now_us, drafts)
+    except DispatchError as error:
+        del drafts.events[first:]
+        return "", error.message
+    drafts.events[first].job_placed.job.series_id = series.series_id
+    return job_id, ""
+
+
+def _miss(series: series_pb.JobSeries, pickup_us: int, reason: str) -> None:
+    series.missed.add(pickup_time=timestamp(pickup_us), reason=reason)
+    del series.missed[:-MOST_MISSED]
+
+
+def _outage(state: MarketState, now_us: int) -> str:
+    return f"the market did not run in time, until {moment_text(now_us, state.time_zone)}"

@@ -1,0 +1,251 @@
+"""Read a recurrence rule of RFC 5545, and compute the pickups of a series from it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from itertools import groupby, product
+from math import prod
+from typing import NoReturn
+
+from dateutil import rrule
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.time_zones import time_zone
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.job_model.stops import FIRST, stops_of, with_later_windows
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import series_pb2 as series_pb
+
+# --- The text of a rule
+
+FIELD = "recurrence.rule"
+MOST_TIMES_A_DAY = 4
+# A rule ends if it has no date in this many years. This bounds the search for a date such as 30 February.
+SEARCH_YEARS = 8
+# Four years, so that the search finds the next date.
+_LONGEST_INTERVAL = {"DAILY": 1461, "WEEKLY": 208, "MONTHLY": 48, "YEARLY": 4}
+_DAYS = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
+_DAY = "|".join(_DAYS)
+_MOMENT = "[0-9]{8}(?:T[0-9]{6}Z?)?"
+_START = re.compile(f"DTSTART(?:;[^:]*)?[:=]({_MOMENT})")
+
+
+def _list_of(item: str) -> str:
+    return f"(?:{item})(?:,(?:{item}))*"
+
+
+_TO_53 = "[+-]?(?:0?[1-9]|[1-4][0-9]|5[0-3])"
+_TO_366 = "[+-]?(?:[1-9][0-9]?|[12][0-9][0-9]|3[0-5][0-9]|36[0-6])"
+# For each part of a rule: the pattern of its value, and a description for people.
+_PARTS = {
+    "FREQ": ("|".join(_LONGEST_INTERVAL), "DAILY, WEEKLY, MONTHLY or YEARLY"),
+    "INTERVAL": ("[1-9][0-9]*", "a number such as 2"),
+    "COUNT": ("[1-9][0-9]{0,3}", "a number from 1 to 9999"),
+    "UNTIL": (_MOMENT, "a date such as 20270701, or a time such as 20270701T220000Z"),
+    "BYDAY": (_list_of(f"(?:{_TO_53})?(?:{_DAY})"), "days such as MO,WE, or 2TU for the second Tuesday of a month"),
+    "BYMONTHDAY": (_list_of("[+-]?(?:0?[1-9]|[12][0-9]|3[01])"), "days such as 1,15, or -1 for the last day"),
+    "BYYEARDAY": (_list_of(_TO_366), "days from 1 to 366, or -1 for the last day"),
+    "BYWEEKNO": (_list_of(_TO_53), "weeks from 1 to 53, or -1 for the last week"),
+    "BYMONTH": (_list_of("0?[1-9]|1[0-2]"), "months from 1 to 12"),
+    "BYHOUR": (_list_of("[01]?[0-9]|2[0-3]"), "hours from 0 to 23"),
+    "BYMINUTE": (_list_of("[0-5]?[0-9]"), "minutes from 0 to 59"),
+    "BYSECOND": (_list_of("[0-5]?[0-9]"), "seconds from 0 to 59"),
+    "BYSETPOS": (_list_of(_TO_366), "positions from 1 to 366, or -1 for the last one"),
+    "WKST": (_DAY, "a day such as MO"),
+}
+
+
+def _parts_of(text: str, first: datetime) -> dict[str, str]:
+    """Return the parts of a rule by their names, in upper case. ``first``: the first pickup. Raise InvalidField."""
+    text = text.upper()
+    for start in _START.findall(text):
+        # Some libraries mark a local time with Z.
+        local, utc = f"{first:%Y%m%dT%H%M%S}Z", f"{first.astimezone(UTC):%Y%m%dT%H%M%S}Z"
+        if not local.startswith(start) and start != utc:
+            _refuse(f"DTSTART must be the first pickup, {local[:-1]}: change spec.pickup_after, or leave DTSTART out")
+    if "EXDATE" in text:
+        _refuse("has an EXDATE: put its dates into recurrence.skipped_dates")
+    parts: dict[str, str] = {}
+    for part in filter(None, map(str.strip, _START.sub("", text).strip().removeprefix("RRULE:").split(";"))):
+        name, _, value = part.partition("=")
+        if name not in _PARTS:
+            _refuse(f"has the part {name[:20]!r}, but series know only {', '.join(_PARTS)}")
+        if name in parts:
+            _refuse(f"has two parts {name}")
+        pattern, example = _PARTS[name]
+        if not re.fullmatch(pattern, value):
+            _refuse(f"{name} must be {example}")
+        parts[name] = value
+    if "FREQ" not in parts:
+        _refuse("needs a part FREQ, such as FREQ=WEEKLY")
+    _check_together(parts)
+    return parts
+
+
+def _check_together(parts: dict[str, str]) -> None:
+    """Raise InvalidField for parts that do not fit together."""
+    freq = parts["FREQ"]
+    if int(parts.get("INTERVAL", 1)) > _LONGEST_INTERVAL[freq]:
+        _refuse(f"INTERVAL must be at most {_LONGEST_INTERVAL[freq]} with FREQ={freq}")
+    if "COUNT" in parts and "UNTIL" in parts:
+        _refuse("use either COUNT or UNTIL")
+    numbers = [abs(day.n or 0) for day in _weekdays(parts)]
+    if any(numbers):
+        if freq in {"DAILY", "WEEKLY"}:
+            _refuse("BYDAY with a number needs FREQ=MONTHLY or FREQ=YEARLY")
+        if not all(numbers):
+            _refuse("BYDAY must have a number for each day, or for none")  # the library finds no dates for a mixture
+        if max(numbers) > 5 and (freq == "MONTHLY" or "BYMONTH" in parts):
+            _refuse("BYDAY must have numbers from 1 to 5 within a month")
+    times = prod(map(len, _clock_values(parts, time())))
+    if times > MOST_TIMES_A_DAY:
+        _refuse(f"has {times} times a day, and at most {MOST_TIMES_A_DAY} are possible")
+
+
+def _numbers(parts: dict[str, str], name: str) -> list[int]:
+    """Return the different numbers of a part in ascending order; none if the part is missing."""
+    return sorted({int(value) for value in parts[name].split(",")}) if name in parts else []
+
+
+def _weekdays(parts: dict[str, str]) -> list[rrule.weekday]:
+    days = parts["BYDAY"].split(",") if "BYDAY" in parts else []
+    return [rrule.weekday(_DAYS.index(day[-2:]), int(day[:-2] or 0) or None) for day in days]
+
+
+def _clock_values(parts: dict[str, str], first: time) -> list[list[int]]:
+    """Return the hours, the minutes and the seconds of a rule. ``first`` supplies the parts that are missing."""
+    defaults = {"BYHOUR": first.hour, "BYMINUTE": first.minute, "BYSECOND": first.second}
+    return [_numbers(parts, name) or [default] for name, default in defaults.items()]
+
+
+def _until_us(text: str, zone: tzinfo) -> int:
+    """Return the last moment of a rule. A date includes its whole day. Only a time with Z is not local."""
+    try:
+        until = datetime.fromisoformat(text if "T" in text else f"{text}T235959")
+    except ValueError as error:
+        _refuse(f"UNTIL is invalid: {error}")
+    return _market_us(until.replace(tzinfo=until.tzinfo or zone))
+
+
+def _refuse(text: str) -> NoReturn:
+    raise InvalidField(FIELD, text, "INVALID_RULE")
+
+
+# --- Pickups
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MICROSECOND = timedelta(microseconds=1)
+
+
+class Pickups:
+    """The pickups of a rule, as market times in microseconds. ``count``: its COUNT, which the caller applies, or None.
+
+    The rule counts in local time, so that a pickup at 8:30 stays at 8:30 when daylight saving time begins or ends. As
+    in RFC 5545, a skipped local time moves later by the length of the gap, and an ambiguous one means its first
+    occurrence.
+
+    python-dateutil walks from the start of a rule, and up to the year 9999 if it finds no date. So it only gets one
+    year at a time, and this class applies the parts that span years: INTERVAL, BYSETPOS and UNTIL.
+    """
+
+    def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
+        """``spec``: the first job, with ``pickup_after``. Raise InvalidField for an invalid recurrence."""
+        self._zone = time_zone("recurrence.time_zone", recurrence.time_zone)
+        self._spec, self._first_us = spec, micros(stops_of(spec)[FIRST].after)
+        self._first = _local(self._first_us // SECOND * SECOND, self._zone)
+        self._parts = parts = _parts_of(recurrence.rule, self._first)
+        self._week_start = _DAYS.index(parts.get("WKST", "MO"))
+        self._until_us = _until_us(parts["UNTIL"], self._zone) if "UNTIL" in parts else None
+        self.count = int(parts["COUNT"]) if "COUNT" in parts else None
+
+    def since(self, from_us: int) -> Iterator[int]:
+        """Yield the pickups at or after a time, in order. The work does not depend on the age of the rule."""
+        # BYSECOND=0 must not remove the first pickup.
+        from_us = max(from_us, _market_us(self._first.replace(second=0)))
+        for local_times in self._periods(self.date_of(from_us) - timedelta(days=1)):
+            for at_us in sorted(map(self._moment_us, local_times)):
+                if self._until_us is not None and at_us > self._until_us:
+                    return
+                if at_us >= from_us:
+                    yield at_us
+                    from_us = at_us + 1  # two local times are the same moment if the clocks skip one of them
+
+    def date_of(self, time_us: int) -> date:
+        """Return the local date of a market time."""
+        return _local(time_us, self._zone).date()
+
+    def job_at(self, pickup_us: int) -> job_pb.JobSpec:
+        """Return the job of a pickup. All its times move alike, so windows keep their length when the clocks change."""
+        return with_later_windows(self._spec, pickup_us - self._first_us)
+
+    def _periods(self, begin: date) -> Iterator[list[datetime]]:
+        """Yield the local times of each day, week, month or year of the rule, without those before ``begin``."""
+        parts, first = self._parts, self._first.date()
+        interval, positions = int(parts.get("INTERVAL", 1)), set(_numbers(parts, "BYSETPOS"))
+        clock = _clock_values(parts, self._first.time())
+        times = [time(hour, minute, second) for hour, minute, second in product(*clock)]
+        years = range((begin - timedelta(days=6)).year, begin.year + SEARCH_YEARS + 1)
+        days = (day for year in years for day in self._days_in(year))
+        if parts["FREQ"] == "WEEKLY":  # as in python-dateutil and rrule.js, the first week begins with the first pickup
+            days = (day for day in days if day >= first)
+        first_period, begin_period = self._period_of(first), self._period_of(begin)
+        for period, found in groupby(days, self._period_of):
+            if period >= begin_period and (period - first_period) % interval == 0:
+                slots = list(product(found, times))
+                yield [
+                    datetime.combine(day, at)
+                    for index, (day, at) in enumerate(slots)
+                    if day >= begin and (not positions or index + 1 in positions or index - len(slots) in positions)
+                ]
+
+    def _period_of(self, day: date) -> int:
+        """Return the number of the day, week, month or year to which a date belongs."""
+        match self._parts["FREQ"]:
+            case "DAILY":
+                return day.toordinal()
+            case "WEEKLY":
+                return (day.toordinal() - 1 - self._week_start) // 7  # day 1 is a Monday
+            case "MONTHLY":
+                return day.year * 12 + day.month
+            case _:
+                return day.year
+
+    def _days_in(self, year: int) -> Iterator[date]:
+        """Yield the days of a year that fit the rule's months, weeks and days."""
+        parts, first, freq = self._parts, self._first, self._parts["FREQ"]
+        months, month_days, weekdays = _numbers(parts, "BYMONTH"), _numbers(parts, "BYMONTHDAY"), _weekdays(parts)
+        if parts.keys().isdisjoint({"BYDAY", "BYMONTHDAY", "BYYEARDAY", "BYWEEKNO"}):
+            if freq == "WEEKLY":
+                weekdays = [rrule.weekday(first.weekday())]
+            elif freq != "DAILY":
+                month_days = [first.day]
+            if freq == "YEARLY":
+                months = months or [first.month]
+        found = rrule.rrule(
+            rrule.YEARLY,
+            datetime(year, 1, 1),
+            interval=date.max.year,  # there is no second year
+            wkst=self._week_start,
+            # With months, 2TU means the second Tuesday of a month and not of the year.
+            bymonth=months or (None if freq == "YEARLY" else range(1, 13)),
+            bymonthday=month_days or None,
+            byyearday=_numbers(parts, "BYYEARDAY") or None,
+            byweekno=_numbers(parts, "BYWEEKNO") or None,
+            byweekday=weekdays or range(7),
+        )
+        return (at.date() for at in found)
+
+    def _moment_us(self, local: datetime) -> int:
+        """Return the market time of a local time. The first pickup can be the second of two equal local times."""
+        fold = self._first.fold if local.date() == self._first.date() else 0
+        return _market_us(local.replace(tzinfo=self._zone, fold=fold))
+
+
+def _local(time_us: int, zone: tzinfo) -> datetime:
+    return (_EPOCH + timedelta(microseconds=time_us)).astimezone(zone)
+
+
+def _market_us(local: datetime) -> int:
+    return (local - _EPOCH) // _MICROSECOND

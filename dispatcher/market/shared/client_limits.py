@@ -1,0 +1,129 @@
+"""Apply the limits of a client, so that actions that cost the client nothing block nobody else."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from dispatcher.core.errors import ClientLimitReached
+from dispatcher.core.formatting import duration_text, plural
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.state.clients import Group
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.money.cancellation import Finding, grace_us
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+
+def limits_holder(state: MarketState, client_id: str) -> str:
+    """Return the name under which a client's own limits are recorded: their id, or a pseudonym after an erasure."""
+    names = state.names_of(client_id) if state.own_limits else ()
+    return next((name for name in names if name in state.own_limits), client_id)
+
+
+def has_lowered_limit(state: MarketState, client_id: str) -> bool:
+    """Return whether an operator allows a client less than the policy does."""
+    own = state.own_limits.get(client_id, policy_pb.ClientLimits())
+    return any(limit < getattr(state.client_limits, field.name) for field, limit in own.ListFields())
+
+
+def limits_of(state: MarketState, client_id: str) -> policy_pb.ClientLimits:
+    """Return all limits of a client: those that an operator has set, and the policy's for the rest. Do not edit it."""
+    own = state.own_limits.get(limits_holder(state, client_id))
+    if own is None:
+        return state.client_limits
+    limits = copied(state.client_limits)
+    limits.MergeFrom(own)
+    return limits
+
+
+def _jobs(state: MarketState, client_id: str, group: Group) -> Collection[str]:
+    return state.client_jobs.groups(state.jobs)[group].get(client_id, ())
+
+
+def open_job_count(state: MarketState, client_id: str) -> int:
+    """Return how many placed jobs of a client have not ended."""
+    return len(_jobs(state, client_id, Group.ACTIVE)) + len(_jobs(state, client_id, Group.SCHEDULED))
+
+
+# --- Refusals
+
+
+def check_open_jobs(state: MarketState, client_id: str, drafts: Drafts) -> None:
+    """Raise ClientLimitReached if the client cannot place another job. ``drafts``: may hold jobs of their series."""
+    drafted = sum(event.job_placed.job.client_id == client_id for event in drafts.events)
+    check_open_jobs_after(state, client_id, drafted)
+
+
+def check_open_jobs_after(state: MarketState, client_id: str, more: int) -> None:
+    """Raise ClientLimitReached if the client could not place another job after ``more`` new ones."""
+    limit = limits_of(state, client_id).open_jobs
+    if open_job_count(state, client_id) + more >= limit:
+        text = f"you have reached your limit of {plural(limit, 'open job')}: wait until one has ended"
+        raise ClientLimitReached("TOO_MANY_OPEN_JOBS", text, client_id, "open_jobs", limit)
+
+
+def check_open_quotes(state: MarketState, client_id: str) -> None:
+    """Raise ClientLimitReached if the client cannot get another quote."""
+    limit = limits_of(state, client_id).open_quotes
+    if len(_jobs(state, client_id, Group.QUOTED)) >= limit:
+        text = f"you have reached your limit of {plural(limit, 'open quote')}: wait until one has expired"
+        raise ClientLimitReached("TOO_MANY_OPEN_QUOTES", text, client_id, "open_quotes", limit)
+
+
+# --- Cancellations
+
+
+def within_free_cancellations(state: MarketState, job: job_pb.Job, finding: Finding, now_us: int) -> Finding:
+    """Return the finding of a client's cancellation, but without the grace period if the client has used it up."""
+    if job.state not in lifecycle.HELD or finding.fault != job_pb.FAULT_NOBODY:
+        return finding
+    earlier = _jobs(state, job.client_id, Group.CANCELLED_IN_GRACE)
+    limit, since_us = limits_of(state, job.client_id).free_cancellations, now_us - state.memory_us
+    if len(earlier) < limit or sum(micros(state.jobs[one].end_time) >= since_us for one in earlier) < limit:
+        return finding
+    text = f"the client had used all free cancellations: {limit} within {duration_text(state.memory_us)}"
+    return Finding(job_pb.FAULT_CLIENT, text)
+
+
+# --- Jobs beyond ``trusted_jobs``
+
+# This many recent cancellations, for example to correct an address, do not cost a client their place in the queue.
+FORGIVEN_CANCELLATIONS = 2
+
+
+def unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -> set[str]:
+    """Return the active jobs that their clients can still cancel for free, beyond the number that each can back.
+
+    A client backs ``trusted_jobs``, the oldest first. Each job that they have completed lately or are bound to adds
+    one. Each that they have cancelled lately takes one away, except for the first ``forgiven``.
+    """
+    groups, unbacked = state.client_jobs.groups(state.jobs), set[str]()
+    completed, in_grace, other = (groups[one] for one in (Group.COMPLETED, Group.CANCELLED_IN_GRACE, Group.CANCELLED))
+    for client_id, active in groups[Group.ACTIVE].items():
+        cancelled = len(in_grace.get(client_id, ())) + len(other.get(client_id, ()))
+        backed = limits_of(state, client_id).trusted_jobs + len(completed.get(client_id, ()))
+        backed -= max(cancelled - forgiven, 0)
+        if len(active) > backed:
+            free = [job for job in map(state.jobs.__getitem__, active) if not _is_binding(state, job, now_us)]
+            free.sort(key=lambda job: (micros(job.place_time), job.job_id))
+            backed += len(active) - len(free)
+            unbacked.update(job.job_id for job in free[max(backed, 0) :])
+    return unbacked
+
+
+def yielding_jobs(state: MarketState, queue: Collection[str], now_us: int) -> set[str]:
+    """Return the jobs of a queue that come after all others; none if all jobs belong to one client."""
+    if len({state.jobs[job_id].client_id for job_id in queue}) < 2:
+        return set()
+    return unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS).intersection(queue)
+
+
+def _is_binding(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+    """Return whether the client can no longer cancel an active job for free."""
+    if job.state not in lifecycle.HELD:
+        return False
+    free_us = grace_us(job, state.policy_of(job).jobs)
+    return job.state == lifecycle.PICKED_UP or now_us - micros(job.assign_time) >= free_us

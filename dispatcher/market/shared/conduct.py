@@ -1,0 +1,64 @@
+"""Count the conduct of couriers, and find the change of standing that the policy's rules require."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from dispatcher.core.messages import named_value
+from dispatcher.core.times import SECOND
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, level_of
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from ratings.standing import Breach, Level, breaches
+
+
+def required_change(state: MarketState, person_id: str) -> rating_pb.StandingChange | None:
+    """Return the change of standing that the rules require now, or None.
+
+    Rules can only put an account on watch or under review. They never ease a level that a human has set.
+    """
+    account = state.account(person_id)
+    if account.level >= Level.UNDER_REVIEW:
+        return None
+    found = _breach(state, person_id, account)
+    wanted = found.rule.level if found is not None else Level.GOOD
+    if wanted == account.level or (wanted < account.level and account.is_set_by_human):
+        return None
+    change = rating_pb.StandingChange(
+        person_id=person_id, before=level_of(account.level), after=level_of(wanted), policy_version=state.policy.version
+    )
+    if found is not None:
+        change.rule = found.rule.name
+        change.cause = named_value(policy_pb.StandingCause, found.rule.cause.name)
+        change.value, change.threshold, change.count = found.value, found.rule.threshold, found.count
+    else:
+        change.reason = "no rule applies any longer"
+    return change
+
+
+def _breach(state: MarketState, person_id: str, account: Account) -> Breach | None:
+    """Return the most severe breach of a rule, or None. In a tie, the first rule wins."""
+    book = state.ratings_of_couriers
+    rated = book.rated.get(person_id)
+    fresh = (rated.ratings if rated is not None else 0) - account.ratings_judged
+    score = book.score(person_id, state.time_us / SECOND, state.score_rules)
+    found = breaches(state.standing_rules, score, fresh, account.conduct)
+    return max(found, key=lambda breach: breach.rule.level) if found else None
+
+
+def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
+    """Add to a courier's conduct counts, and record whether a standing rule applies now."""
+    if not state.standing_rules:
+        return
+    account = state.accounts.get(person_id, GOOD_ACCOUNT)
+    half_life_s = state.score_rules.half_life_s
+    conduct = account.conduct.with_one_more(state.time_us / SECOND, half_life_s, **counts)
+    state.accounts[person_id] = replace(account, conduct=conduct)
+    found = required_change(state, person_id)
+    if found is None:
+        state.found.pop(person_id, None)
+    else:
+        state.found[person_id] = found
+        state.push_due(state.time_us, Due.STANDING, person_id)

@@ -1,0 +1,262 @@
+"""Check requests about a job: who may act on it, and whether zones, pauses, time windows and limits allow it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.formatting import moment_text, plural, time_text
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import check_cash
+from dispatcher.market.job_model.loads import check_loads
+from dispatcher.market.job_model.schedule import driving_us, schedule
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    NEVER,
+    field_of,
+    point_of,
+    stop_numbers,
+    stops_of,
+    stops_passed,
+    visits_of,
+    wanted_us,
+)
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.roads import check_streets
+from dispatcher.market.travel.speeds import pace_of, travel_of
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+# Treat a requested pickup time up to this far in the past as "now".
+PAST_PICKUP_US = 60 * SECOND
+
+# Size limit for a job's contacts, instructions and items: several events hold them, and lists have up to 500 jobs.
+MAX_CONTENT_BYTES = 10_000
+
+
+# --- Who may act on a job
+
+
+def job_of_client(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
+    """Return a job of the client. Raise NotFound or NotYours."""
+    job = state.job(job_id)
+    if job.client_id != client_id:
+        raise NotYours("NOT_YOUR_JOB", f"job {job_id!r} belongs to another client", job_id=job_id)
+    return job
+
+
+def held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job:
+    """Return a job that the courier has accepted and not finished. Raise NotFound, NotYours or WrongState."""
+    if (kept := state.interrupted.get((job_id, courier_id))) is not None:
+        advice = (
+            "it cannot return to you. A human reviews your report, and decides about your pay"
+            if kept.flagged_steps
+            else "if you have worked on it, report PICKED_UP"
+        )
+        text = f"job {job_id!r} left you while your phone was silent: {advice}"
+        raise NotYours("NOT_YOUR_JOB", text, job_id=job_id)
+    job = state.job(job_id)
+    if job.courier_id != courier_id or job.state not in lifecycle.HELD:
+        if job.courier_id == courier_id and job.state in lifecycle.TERMINAL:
+            raise _job_ended(state, job)
+        raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} is not assigned to this courier", job_id=job.job_id)
+    return job
+
+
+def job_aboard(state: MarketState, job_id: str, courier_id: str, what: str) -> job_pb.Job:
+    """Return a job that the courier has picked up and not finished. ``what``: what the courier adds, for the error."""
+    job = held_job(state, job_id, courier_id)
+    if job.state != lifecycle.PICKED_UP:
+        text = f"job {job.job_id!r} is not picked up yet: report PICKED_UP before you add {what}"
+        raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
+    return job
+
+
+def ended_job(state: MarketState, job_id: str, past: commands.PastJob | None) -> job_pb.Job:
+    """Return a job from memory, or from the tables (``past``). Raise NotFound."""
+    job = state.jobs.get(job_id)
+    if job is not None:
+        return job
+    if past is None:
+        raise NotFound("job", job_id)
+    return past.job
+
+
+def check_stop_number(job: job_pb.Job, number: int, field: str) -> None:
+    """Raise InvalidField if the job has no stop with this number between pickup and drop-off."""
+    count = len(job.spec.stops)
+    if number > count:
+        text = f"must be at most {count}: job {job.job_id!r} has {plural(count, 'stop')} between pickup and drop-off"
+        raise InvalidField(field, text, "NO_SUCH_STOP")
+
+
+def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
+    """Return the error for a report on a job that has ended, with advice if lost contact was the cause."""
+    name = lifecycle.state_name(job.state)
+    text = f"job {job.job_id!r} is {name}"
+    if lifecycle.is_lost(job):
+        text += (
+            f": it was ended at {time_text(micros(job.end_time), state.time_zone)} because your phone was silent. "
+            "If you did the work, ask an operator to complete the job, "
+            "or call ContestDecision with the decision_id of the notice"
+        )
+    elif job.ended_by == job_pb.ACTOR_OPERATOR:
+        text += ": an operator has ended it, and your statement shows its pay. You need not report anything more"
+    return WrongState("JOB_ENDED", text, job_id=job.job_id, state=name)
+
+
+# --- Which jobs the market accepts
+
+
+def check_job(
+    state: MarketState,
+    job: job_pb.Job,
+    now_us: int,
+    *,
+    before: job_pb.Job | None = None,
+    is_quoted: bool = False,
+    by_operator: bool = False,
+) -> None:
+    """Raise InvalidField or WrongState unless the market accepts a job. Everything that makes or alters one calls this.
+
+    ``before``: the job without a change. Newer rules do not apply to its unchanged parts. ``is_quoted``:
+    the client asked earlier, so the earliest pickup may have passed, and the places were near enough to streets.
+    ``by_operator``: the client's account does not matter. Errors name fields of ``spec``. ``trips.fill_trip`` then
+    finds out whether a route exists.
+    """
+    if state.zones.zones:
+        present = set() if before is None else {(end, *point_of(at)) for _, end, at in _uses(before)}
+        for number, end, at in _uses(job):
+            if (end, *point_of(at)) not in present:
+                check_zones(state.zones, at, end, field_of(number, "place.position"))
+    if state.roads.profiles and not is_quoted:
+        check_streets(state, job, set() if before is None else {point_of(at) for _, _, at in _uses(before)})
+    if state.pauses:
+        _check_intake(state, job, before, now_us)
+    _check_windows(state, job, before, now_us, is_quoted=is_quoted)
+    _check_content(job.spec)
+    check_loads(job)
+    check_cash(state.policy if before is None else state.policy_of(before), job)
+    if not by_operator:
+        state.account(job.client_id).check_unrestricted()
+    if before is None and job.spec.kind not in state.job_rules.rates:
+        raise InvalidField("spec.kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
+
+
+@contextmanager
+def checked_again(**about: str) -> Iterator[None]:
+    """Turn an error about a field of a quote into WrongState: the request that accepts the quote has no such field."""
+    try:
+        yield
+    except InvalidField as error:
+        raise WrongState(error.reason, f"the quote no longer holds, because {error.message}", **about) from error
+
+
+def _uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Position]]:
+    """Yield the number of each stop with what happens there, "pickup" or "dropoff" or both, and its position.
+
+    A stop that names no load counts as a drop-off, because something can leave the vehicle there.
+    """
+    for number, stop in zip(stop_numbers(job.spec), stops_of(job.spec), strict=True):
+        loads = number == FIRST or stop.loaded.ListFields()
+        if loads:
+            yield number, "pickup", stop.place.position
+        if not loads or stop.unloaded.ListFields():
+            yield number, "dropoff", stop.place.position
+
+
+def check_at_most(state: MarketState, field: str, at_us: int, latest_us: int, reason: str) -> None:
+    """Raise InvalidField for a time after ``latest_us``."""
+    if at_us > latest_us:
+        raise InvalidField(field, f"must be at most {moment_text(latest_us, state.time_zone)}", reason)
+
+
+def check_zones(zones: ZoneSet, at: types_pb.Position, end: str, field: str) -> None:
+    """Raise InvalidField for ``field`` if the zones forbid a pickup or drop-off there. ``end``: "pickup", "dropoff"."""
+    refusal = zones.refusal(at.latitude, at.longitude, end)
+    if refusal:
+        raise InvalidField(field, refusal, "ZONE")
+
+
+def find_pause(state: MarketState, at: types_pb.Position, pickup_us: int) -> types_pb.IntakePause | None:
+    """Return the pause that forbids a pickup at a place and market time (microseconds), or None."""
+    if not state.pauses:
+        return None
+    for zone in state.zones.at(at.latitude, at.longitude):
+        pause = state.pauses.get(zone.name)
+        if pause is not None and pickup_us < micros(pause.until_time):
+            return pause
+    return None
+
+
+def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int) -> None:
+    """Raise WrongState if a job has more pickups during an intake pause than it had ``before``."""
+    for zone in _paused_pickups(state, job, now_us) - (_paused_pickups(state, before, now_us) if before else Counter()):
+        pause = state.pauses[zone]
+        until = moment_text(micros(pause.until_time), state.time_zone)
+        text = f"there are no new pickups in the zone {zone!r} until {until}. Reason: {pause.reason}"
+        raise WrongState("INTAKE_PAUSED", text, zone=zone, until_time=pause.until_time.ToJsonString())
+
+
+def _paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter[str]:
+    """Count by zone the open stops that load during a pause, if the courier starts now from the last reached stop."""
+    visits, passed = visits_of(job, state.job_rules.usual_service_us), stops_passed(job)
+    travel, pace = travel_of(state, job.courier_id), pace_of(state, job.courier_id, now_us)
+    legs_us = driving_us(travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us, pace)
+    times = dict(zip(stop_numbers(job.spec)[passed:], schedule(visits[passed:], legs_us, now_us), strict=True))
+    pauses = (
+        find_pause(state, at, max(times[number].reached_us, visits[number].after_us))
+        for number, end, at in _uses(job)
+        if end == "pickup" and number in times
+    )
+    return Counter(pause.zone for pause in pauses if pause is not None)
+
+
+def _check_windows(
+    state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int, *, is_quoted: bool
+) -> None:
+    """Raise InvalidField for a time in the past, beyond the policy's horizon, or in contradiction to another.
+
+    The latest time of a stop must be after the earliest times of this stop and of all stops before it. Times from
+    ``before`` may have passed, unless the job now begins at another time.
+    """
+    rules, start_us = state.job_rules, wanted_us(job)
+    earliest_us, earliest, known = start_us, FIRST, {0, NEVER}
+    if before is not None and start_us == wanted_us(before):
+        visits = visits_of(before, rules.usual_service_us)[stops_passed(before) :]
+        known.update(at_us for visit in visits for at_us in (visit.after_us, visit.before_us))
+    elif start_us:
+        if start_us < now_us - PAST_PICKUP_US and not is_quoted:
+            raise InvalidField(field_of(FIRST, "after"), "must not be in the past", "PAST_SCHEDULE")
+        check_at_most(state, field_of(FIRST, "after"), start_us, now_us + rules.schedule_horizon_us, "BEYOND_HORIZON")
+    horizon_us = max(start_us, now_us) + rules.dropoff_horizon_us
+    visits, passed = visits_of(job, rules.usual_service_us), 0 if before is None else stops_passed(before)
+    for number in stop_numbers(job.spec)[passed:]:
+        after_us, before_us = visits[number].after_us, visits[number].before_us
+        for name, at_us in (("after", after_us), ("before", before_us)):
+            if at_us not in known:
+                check_at_most(state, field_of(number, name), at_us, horizon_us, "BEYOND_HORIZON")
+        if after_us > earliest_us:
+            earliest_us, earliest = after_us, number
+        if before is None and visits[number].is_hard and before_us == NEVER:
+            raise InvalidField(field_of(number, "before"), "is required for a hard window: set the latest time")
+        if before_us <= now_us and before_us not in known:
+            raise InvalidField(field_of(number, "before"), "must not be in the past", "PAST_PROMISE")
+        if now_us < before_us <= earliest_us:
+            text = f"must be after {field_of(earliest, 'after').removeprefix('spec.')}"
+            raise InvalidField(field_of(number, "before"), text, "PAST_PROMISE")
+
+
+def _check_content(spec: job_pb.JobSpec) -> None:
+    """Raise InvalidField if the texts of a job are too long together."""
+    size = spec.content.ByteSize() if spec.HasField("content") else 0
+    if spec.stops:
+        size += sum(stop.details.ByteSize() for stop in spec.stops)
+    if size > MAX_CONTENT_BYTES:
+        text = f"has {size:,} bytes, and at most {MAX_CONTENT_BYTES:,} are possible: shorten the texts or the list"
+        raise InvalidField("spec.content", text, "CONTENT_TOO_LONG")

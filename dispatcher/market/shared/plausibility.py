@@ -1,0 +1,230 @@
+"""Check whether a courier's report is physically possible, and flag implausible reports for human review.
+
+The checks are the distance to the stop and the speed. Held money has a flag too (dispatcher.market.payments.holds). The
+courier is notified of a flag and can add a statement.
+"""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.formatting import distance_text, duration_text
+from dispatcher.core.times import SECOND, duration, micros, span
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import amount, quantity
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.parameters import Plausibility
+from dispatcher.market.job_model.stops import FIRST, reported_stop
+from dispatcher.market.shared.review_procedure import fits_statement, holds_money, open_review, parties
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from geo.travel.models import one_great_circle_m
+from geo.units import Point
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+
+ARRIVED, PICKED_UP, COMPLETED, NO_SHOW, FAILED = (
+    courier_pb.PROGRESS_STEP_ARRIVED,
+    courier_pb.PROGRESS_STEP_PICKED_UP,
+    courier_pb.PROGRESS_STEP_COMPLETED,
+    courier_pb.PROGRESS_STEP_NO_SHOW,
+    courier_pb.PROGRESS_STEP_FAILED,
+)
+STOP_DISTANCE, SPEED = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED
+INTERRUPTED_JOB = pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB
+_STEP_TEXTS = complete(
+    {
+        ARRIVED: N_("arrived at the pickup"),
+        PICKED_UP: N_("picked up"),
+        courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: N_("arrived at the drop-off"),
+        NO_SHOW: N_("a no-show of the client"),
+        COMPLETED: N_("completed"),
+    },
+    numbers_of(courier_pb.ProgressStep),
+    "words for reported steps",
+    without={FAILED},
+)
+_FACT_TEXTS = complete(
+    {
+        STOP_DISTANCE: N_(
+            "the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
+        ),
+        SPEED: N_(
+            "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
+        ),
+        pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("the phone's positions do not show {far} of the trip"),
+        pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_("the stops are too close together for positions to show a trip"),
+        pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_("the phone's positions do not show a drive to the pickup"),
+        pb.PLAUSIBILITY_CHECK_WAITING: N_("the phone was away from the stop for {elapsed} of the reported waiting"),
+        pb.PLAUSIBILITY_CHECK_DURATION: N_("the job took {elapsed} longer than the limit for an ordinary job"),
+        pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the ordered time had passed"),
+        pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_("only a late report of the pickup adds {elapsed} to the trip"),
+        pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: N_("the phone's positions do not show the job of this expense"),
+        INTERRUPTED_JOB: N_(
+            "the job had left the courier while the phone was silent, and cannot return (accepted pay: {pay})"
+        ),
+        pb.PLAUSIBILITY_CHECK_FOLLOW_UP: N_("positions and times do not show the whole second attempt or return"),
+        pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
+            "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
+        ),
+        pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: N_(
+            "the phone's positions do not show the jobs of {elapsed} of the engaged time"
+        ),
+    },
+    numbers_of(pb.PlausibilityCheck),
+    "words for implausible facts",
+)
+
+
+def facts(
+    state: MarketState, job: job_pb.Job, command: commands.ReportProgress, at_us: int
+) -> list[pb.ImplausibleFact]:
+    """Return a fact for each plausibility bound that a report exceeds.
+
+    ``job``: the job before the report. ``at_us``: when the step happened; the newest position may be later.
+    """
+    bounds, seen = state.job_rules.plausibility, command.seen
+    step, number = command.progress.step, command.progress.stop
+    if bounds is None or step == FAILED:
+        return []
+    job_id, courier = job.job_id, state.courier_index[job.courier_id]
+    stop = state.visit(job_id, reported_stop(step, number)).point
+    found = []
+    logged_us = state.columns.position_us.item(courier)
+    if logged_us and (seen is None or logged_us > seen.time_us):
+        found += _exceeded(STOP_DISTANCE, bounds, state.columns.last_point(courier), stop, abs(at_us - logged_us))
+    elif seen is not None:
+        found += _exceeded(STOP_DISTANCE, bounds, (seen.latitude, seen.longitude), stop, abs(at_us - seen.time_us))
+    if step == COMPLETED and not number and job.state == lifecycle.PICKED_UP:
+        pickup = state.visit(job_id, FIRST).point
+        found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.pickup_time), 0))
+    return found
+
+
+def _exceeded(
+    check: pb.PlausibilityCheck, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
+) -> list[pb.ImplausibleFact]:
+    """Return one fact if a courier cannot get from ``start`` to ``end`` in this time, and otherwise no fact."""
+    # The speed is measured between two steps, and both can be reported away from their stops.
+    inexact_ends = 2 if check == SPEED else 1
+    metres = one_great_circle_m(*start, *end)
+    most_metres = inexact_ends * bounds.stop_distance_metres + bounds.fastest_mps * elapsed_us / SECOND
+    if metres > most_metres:
+        return [pb.ImplausibleFact(check=check, metres=metres, elapsed=duration(elapsed_us), most_metres=most_metres)]
+    return []
+
+
+# --- Flags
+
+
+def flag_progress(
+    state: MarketState,
+    command: commands.ReportProgress,
+    found: list[pb.ImplausibleFact],
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Flag a report that lies outside the plausibility bounds.
+
+    ``found``: the bounds that it exceeds. Later flags are added to the open review of the courier's flags while its
+    text is not full.
+    """
+    progress = command.progress
+    flag = pb.ProgressFlag(
+        courier_id=command.courier_id, job_id=progress.job_id, step=progress.step, stop=progress.stop, facts=found
+    )
+    body, flag_review = draft_flag(state, flag, drafts)
+    if _is_interrupted(flag):
+        flag_review.statement += " To pay for the work, overturn this flag with a compensation."
+    review = _shared_review(state, command.courier_id)
+    if review is None or not fits_statement(review, flag_review.statement):
+        body.review_id = open_review(state, drafts, now_us, flag_review).review_id
+        return
+    body.review_id = review.review_id
+    drafts.add(
+        review_statement_added=events_pb.ReviewStatementAdded(
+            review_id=review.review_id,
+            person_id=command.courier_id,
+            statement=flag_review.statement,
+            party_ids=sorted(parties(state, flag_review)),
+        )
+    )
+
+
+def draft_flag(
+    state: MarketState, flag: pb.ProgressFlag, drafts: Drafts
+) -> tuple[events_pb.ProgressFlagged, pb.Review]:
+    """Draft a flag. Return its event, which still needs the id of a review, and a review that could be opened."""
+    event = drafts.add(progress_flagged=events_pb.ProgressFlagged(flag=flag))
+    body = event.progress_flagged
+    body.flag.policy_version, body.decision_id = state.policy.version, drafts.new_id("flag", event)
+    return body, pb.Review(
+        kind=pb.REVIEW_KIND_PROGRESS,
+        subject_id=flag.courier_id,
+        decision_id=body.decision_id,
+        decision_kind=pb.DECISION_KIND_FLAG,
+        job_id=flag.job_id,
+        statement=flag_sentence(flag),
+    )
+
+
+def find_flag_review(state: MarketState, courier_id: str, decision: pb.Decision) -> pb.Review | None:
+    """Return the open review that decides about a flag, or None."""
+    own = (review for review in _flag_reviews(state, courier_id) if review.decision_id == decision.decision_id)
+    return next(own, None) or (None if _is_hold(decision.flag) else _shared_review(state, courier_id))
+
+
+def _shared_review(state: MarketState, courier_id: str) -> pb.Review | None:
+    return next((review for review in _flag_reviews(state, courier_id) if not holds_money(review)), None)
+
+
+def _flag_reviews(state: MarketState, courier_id: str) -> list[pb.Review]:
+    """Return the open reviews of a courier's flags, the newest first."""
+    reviews = reversed(state.reviews.values())
+    return [one for one in reviews if one.kind == pb.REVIEW_KIND_PROGRESS and one.subject_id == courier_id]
+
+
+def _is_hold(flag: pb.ProgressFlag) -> bool:
+    return flag.step not in _STEP_TEXTS
+
+
+def _is_interrupted(flag: pb.ProgressFlag) -> bool:
+    return any(fact.check == INTERRUPTED_JOB for fact in flag.facts)
+
+
+def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH, job: str = "") -> str:
+    """Describe the flag, for the courier and for the human who checks it. ``job`` names the job instead of its id."""
+    job = job or flag.job_id
+    reasons = language.gettext(", and ").join(_fact_text(fact, language) for fact in flag.facts)
+    if _is_hold(flag):
+        message = N_("Money for job {job} is held, because {reasons}.")
+        message = message if flag.job_id else N_("A part of the pay guarantee is held, because {reasons}.")
+        sentence = language.gettext(message, job=job, reasons=reasons)
+        if not flag.held.minor_units:
+            return sentence
+        held = amount(flag.held.minor_units, flag.held.currency_code, language)
+        return sentence + " " + language.gettext("Held pay: {amount}.", amount=held)
+    step = N_("reached") if flag.stop and flag.step == ARRIVED else _STEP_TEXTS[flag.step]
+    if flag.stop:
+        message = N_("Stop {stop} of job {job} was reported as {step}, but {reasons}.")
+    else:
+        message = N_("Job {job} was reported as {step}, but {reasons}.")
+    return language.gettext(message, stop=flag.stop, job=job, step=language.gettext(step), reasons=reasons)
+
+
+def consequence_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
+    """Tell the courier what follows from the flag."""
+    if _is_hold(flag):
+        return language.gettext("A human will check it, and decide whether you get the money.")
+    if _is_interrupted(flag):
+        return language.gettext("A human will check it, and decide about your pay.")
+    return language.gettext("A human will check it. Until they decide, your report counts and your pay stays the same.")
+
+
+def _fact_text(fact: pb.ImplausibleFact, language: Language) -> str:
+    far, most = (quantity(distance_text(metres), language) for metres in (fact.metres, fact.most_metres))
+    message = _FACT_TEXTS[fact.check]
+    pay = amount(fact.accepted_pay.minor_units, fact.accepted_pay.currency_code, language) if "{pay}" in message else ""
+    return language.gettext(message, far=far, most=most, pay=pay, elapsed=duration_text(span(fact.elapsed)))

@@ -1,0 +1,67 @@
+"""Queue zones: decide who joins, who leaves, and who moves to the end by the policy."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from dispatcher.core import commands
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.zone_queue import QueuePlace
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+
+def observe(state: MarketState, command: commands.ObserveQueues, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Let free couriers join the queue of the zone that they are in, and remove couriers who have left it."""
+    names, member_of = state.zones.queue_names, state.queue_zone_of
+    changes = _QueueChanges(state, drafts)
+    for number, zone in zip(command.numbers.tolist(), command.zones.tolist(), strict=True):
+        courier_id = state.columns.ids[number]
+        present, member = names[zone] if zone >= 0 else "", member_of.get(courier_id, "")
+        if member and member == present:
+            reason = _reason_to_go_to_the_end(state.policy.queues, state.zone_queues[member][courier_id])
+            if reason:
+                changes.leave(courier_id, member, reason)
+                changes.join(courier_id, member)
+            continue
+        if member:
+            changes.leave(courier_id, member, "left the zone")
+        if present and state.couriers[courier_id].state == courier_pb.COURIER_STATE_FREE:
+            changes.join(courier_id, present)
+    return ""
+
+
+def _reason_to_go_to_the_end(policy: policy_pb.QueuePolicy, place: QueuePlace) -> str:
+    """Return why the policy moves a courier to the end of the queue; empty if it does not."""
+    if policy.no_shows and place.no_shows >= policy.no_shows:
+        return "did not answer offers"
+    return "declined" if policy.declines and place.declines >= policy.declines else ""
+
+
+def leave_zone_queues(state: MarketState, courier_id: str, reason: str, drafts: Drafts) -> None:
+    """Remove a courier from the queue that they are in, if any."""
+    zone = state.queue_zone_of.get(courier_id)
+    if zone is not None:
+        _QueueChanges(state, drafts).leave(courier_id, zone, reason)
+
+
+class _QueueChanges:
+    """Drafts one command's queue changes. A courier who leaves is logged with their rank before the command."""
+
+    def __init__(self, state: MarketState, drafts: Drafts) -> None:
+        self._state, self._drafts = state, drafts
+        # By zone: change of the queue's length by the events drafted so far.
+        self._grown: Counter[str] = Counter()
+
+    def join(self, courier_id: str, zone: str) -> None:
+        """Add a courier at the end."""
+        rank = len(self._state.zone_queues.get(zone, ())) + self._grown[zone]
+        self._grown[zone] += 1
+        self._drafts.add(queue_joined=events_pb.QueueJoined(courier_id=courier_id, zone=zone, rank=rank))
+
+    def leave(self, courier_id: str, zone: str, reason: str) -> None:
+        self._grown[zone] -= 1
+        rank = self._state.zone_queues[zone].rank(courier_id)
+        self._drafts.add(queue_left=events_pb.QueueLeft(courier_id=courier_id, zone=zone, rank=rank, reason=reason))

@@ -1,0 +1,125 @@
+"""Scheduled jobs that couriers have reserved: who holds them, and when the market next decides about them."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import set_time, span
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import FIRST, places_of, wanted_us
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.market import MarketState
+from dispatcher.policy.defaults import default_scheduling
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+OPEN, OFFERED, AGREED, CONFIRMING, CONFIRMED = (
+    job_pb.RESERVATION_STATE_OPEN,
+    job_pb.RESERVATION_STATE_OFFERED,
+    job_pb.RESERVATION_STATE_AGREED,
+    job_pb.RESERVATION_STATE_CONFIRMING,
+    job_pb.RESERVATION_STATE_CONFIRMED,
+)
+# States in which a courier holds the job.
+RESERVED = frozenset({AGREED, CONFIRMING, CONFIRMED})
+
+
+def is_reserved(job: job_pb.Job) -> bool:
+    """Return whether a courier has agreed to do a scheduled job."""
+    return job.state == lifecycle.SCHEDULED and job.reservation.state in RESERVED
+
+
+def scheduling_of(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPolicy:
+    """Return the scheduling settings for a job, from the newest policy that offers jobs ahead of time.
+
+    So a reservation and its open offer keep their times if a policy switches such offers off.
+    """
+    sections = [policy.matching.scheduling for policy in reversed(state.policies_since(job.policy_version))]
+    found = next((section for section in sections if section.HasField("offer_ahead")), sections[0])
+    return found if found.HasField("confirm_before") else default_scheduling()
+
+
+def last_offer_us(policy: policy_pb.Policy, job: job_pb.Job) -> int:
+    """Return the market time after which a scheduled job is no longer offered ahead of time."""
+    scheduling = policy.matching.scheduling
+    return wanted_us(job) - span(scheduling.confirm_before) - span(scheduling.time_to_answer)
+
+
+def next_look_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int | None:
+    """Return when the market next looks for a courier for a scheduled job that nobody has reserved.
+
+    None: not before the job joins the queue at the lead time of the policy.
+    """
+    scheduling, pickup_us = policy.matching.scheduling, wanted_us(job)
+    if scheduling.HasField("offer_ahead") and now_us < last_offer_us(policy, job):
+        return max(now_us, pickup_us - span(scheduling.offer_ahead))
+    if scheduling.HasField("eta_lead"):
+        look_us = max(now_us, pickup_us - span(scheduling.eta_lead))
+        return look_us if look_us < pickup_us - span(policy.matching.lead_time) else None
+    return None
+
+
+def reserved_jobs(state: MarketState, courier_id: str) -> list[job_pb.Job]:
+    """Return the scheduled jobs that a courier has reserved, by pickup time."""
+    jobs = (state.jobs[job_id] for job_id in state.reserved.get(courier_id, ()))
+    return sorted(jobs, key=lambda job: (wanted_us(job), job.job_id))
+
+
+# --- Updates, for events and snapshots
+
+
+def set_next(state: MarketState, job: job_pb.Job, at_us: int | None) -> None:
+    """Schedule the next decision about a scheduled job (market time); None: there is none."""
+    if at_us is None:
+        job.reservation.ClearField("next_time")
+        return
+    set_time(job.reservation.next_time, at_us)
+    state.push_due(at_us, Due.RESERVATION, job.job_id)
+
+
+def hold(state: MarketState, job: job_pb.Job) -> None:
+    """Add a job to those that its courier has reserved."""
+    state.reserved.setdefault(job.reservation.courier_id, {})[job.job_id] = None
+    _update_columns(state, job.reservation.courier_id)
+
+
+def reopen(state: MarketState, job: job_pb.Job) -> None:
+    """Let a scheduled job look for a courier again, after an offer or a reservation has ended."""
+    drop(state, job)
+    job.reservation.state = OPEN
+    set_next(state, job, next_look_us(state.policy, job, state.time_us))
+    state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+
+
+def reschedule(state: MarketState, job: job_pb.Job) -> None:
+    """Plan the next steps of a scheduled job that is not reserved or offered, after a new time or policy."""
+    if next_look_us(state.policy, job, state.time_us) is None:
+        drop(state, job)
+        state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+    else:
+        reopen(state, job)
+
+
+def drop(state: MarketState, job: job_pb.Job) -> None:
+    """Remove the reservation of a job, or its open offer."""
+    if not job.HasField("reservation"):
+        return
+    courier_id = job.reservation.courier_id
+    state.reservation_offers.pop(job.reservation.offer_id, None)
+    job.ClearField("reservation")
+    held = state.reserved.get(courier_id, {})
+    if job.job_id in held:
+        del held[job.job_id]
+        if not held:
+            del state.reserved[courier_id]
+        _update_columns(state, courier_id)
+
+
+def _update_columns(state: MarketState, courier_id: str) -> None:
+    """Update the columns of the courier's next reserved pickup."""
+    number = state.courier_index.get(courier_id)
+    if number is None:  # a repair of the log may have skipped the first event of a courier
+        return
+    first = next(iter(reserved_jobs(state, courier_id)), None)
+    if first is None:
+        state.columns.set_reserved(number, None, 0)
+    else:
+        state.columns.set_reserved(number, places_of(first.spec)[FIRST].position, wanted_us(first))

@@ -1,0 +1,262 @@
+"""Update jobs and couriers in the state. The ``apply`` modules of several features share these functions."""
+
+from __future__ import annotations
+
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, occurred_time, occurred_us, span
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import FIRST
+from dispatcher.market.shared import reservations
+from dispatcher.market.state.changes import drop_change
+from dispatcher.market.state.couriers import PHASE_OF
+from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.demand import place_of
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import degree_cell
+from dispatcher.market.state.rounds import UNASSIGNED_US, Exclusion, job_row, next_exclusion
+from dispatcher.market.travel import etas, plans
+from dispatcher.market.travel.estimates import await_arrival, learn_arrival
+from dispatcher.money.floors import pay_period
+from dispatcher.money.ledger import earned_amount
+from dispatcher.money.tariffs import saturated
+from geo.units import Point
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+Event = events_pb.Event
+# Events that take a job from its courier.
+Ending = (
+    events_pb.JobCompleted
+    | events_pb.JobFailed
+    | events_pb.JobReleased
+    | events_pb.JobCancelled
+    | events_pb.JobHandedOver
+)
+
+
+def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
+    """Add a copy of a job's record to the state, or replace the present record. Return the copy."""
+    job = copied(record)
+    job.sequence = event.sequence
+    state.jobs[job.job_id] = job
+    state.client_jobs.note(job.job_id)
+    return job
+
+
+def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
+    """Return a job that an event changes, after recording the event's sequence in it."""
+    job = state.jobs[job_id]
+    job.sequence = event.sequence
+    state.client_jobs.note(job_id)
+    return job
+
+
+def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
+    """Add a job to the queue, for the first time or after a courier gave it up."""
+    pickup = state.visit(job.job_id, FIRST).point
+    if not job.HasField("queue_time"):
+        state.demand.add(state.time_us, state.time_zone, place_of(state.zones, pickup))
+    await_arrival(state, job)
+    job.queue_time.CopyFrom(event.time)
+    state.job_cells.add(degree_cell(*pickup))
+    return_to_queue(state, job)
+
+
+def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
+    """Let a job wait for an offer again. Its waiting time continues."""
+    job.state = lifecycle.QUEUED
+    reservations.drop(state, job)
+    if job.courier_id:
+        job.courier_id = job.offer_id = ""
+        for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
+            job.ClearField(passed)
+    state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
+    state.push_wait_limit(job)
+
+
+def end_job(
+    state: MarketState,
+    event: Event,
+    job_id: str,
+    end: job_pb.JobState,
+    by: job_pb.Actor,
+    reason: str,
+    body: Ending | None = None,
+) -> job_pb.Job:
+    """End a job and return it. ``body``: the event's body, if a courier may have reported the step late."""
+    job = job_to_change(state, job_id, event)
+    job.state = end
+    if end == lifecycle.CANCELLED and job.HasField("queue_time"):
+        place = place_of(state.zones, state.visit(job_id, FIRST).point)
+        state.demand.cancel(micros(job.queue_time), state.time_zone, place, state.time_us)
+    reservations.drop(state, job)
+    if job.series_id and end == job_pb.JOB_STATE_CANCELLED:
+        state.series.note_cancellation(job.series_id, job_id)
+    drop_change(job, "an operator has ended the job" if by == job_pb.ACTOR_OPERATOR else "the job has ended")
+    job.ended_by, job.end_reason = by, reason
+    reported = event.time
+    ended = reported if body is None else occurred_time(body, reported)
+    job.end_time.CopyFrom(ended)
+    if ended is not reported and ended != reported:
+        job.end_report_time.CopyFrom(reported)
+    learn_arrival(state, job)
+    state.queue.pop(job_id, None)
+    state.exclusions.pop(job_id, None)
+    state.itineraries.pop(job_id, None)
+    state.evidence.pop(job_id, None)
+    if end != lifecycle.COMPLETED:
+        state.direct.pop(job_id, None)
+    state.ended.append((state.time_us, job_id))
+    return job
+
+
+def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int | None = None) -> None:
+    """Update a courier's state and columns to match the jobs in progress and the open offer.
+
+    ``at_us``: when a job of the courier advanced. The clock then counts the time up to it. Other changes advance the
+    clock only if the phase changes, because a late report may still split the time since the last step into two phases.
+    """
+    courier_id, before = courier.courier_id, courier.state
+    if before != courier_pb.COURIER_STATE_OFFLINE:
+        after = courier.state = _working_state(state, courier)
+        if at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before):
+            state.clocks[courier_id].advance(before, state.time_us if at_us is None else at_us)
+    if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
+        end_silence(state, courier)
+    state.columns.refresh(state.courier_index[courier_id], courier)
+
+
+def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
+    """Stop counting the courier as silent."""
+    courier.ClearField("silent_since")
+    state.silent.pop(courier.courier_id, None)
+
+
+def _working_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState:
+    """Return the state of a courier online that follows from the jobs in progress and the open offer."""
+    stages = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # a slice is faster to go through
+    if lifecycle.PICKED_UP in stages:
+        return courier_pb.COURIER_STATE_WITH_JOB
+    if lifecycle.AT_PICKUP in stages:
+        return courier_pb.COURIER_STATE_AT_PICKUP
+    if stages:
+        return courier_pb.COURIER_STATE_TO_PICKUP
+    return courier_pb.COURIER_STATE_OFFERED if courier.offer_id else courier_pb.COURIER_STATE_FREE
+
+
+def _count_distance(state: MarketState, courier: courier_pb.Courier, position: Point, at_us: int) -> None:
+    """Add the distance to ``position``, reached at ``at_us``, to the engaged metres if the courier has a job.
+
+    A position from before the last counted one adds nothing.
+    """
+    clock = state.clocks[courier.courier_id]
+    if at_us < clock.position_us:
+        return
+    if courier.job_ids:
+        clock.add_distance(plans.route_metres(state, courier.courier_id, clock.position, position))
+    clock.position, clock.position_us = position, at_us
+
+
+def count_distance_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
+    """Count the distance to the last known position, before the courier's jobs change.
+
+    ``confirmed_us``: a later time at which the courier was still there.
+    """
+    number, columns = state.courier_index[courier.courier_id], state.columns
+    at_us = max(columns.position_us.item(number), confirmed_us)
+    _count_distance(state, courier, columns.last_point(number), at_us)
+
+
+def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
+    """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
+    courier = state.couriers[job.courier_id]
+    _count_distance(state, courier, position, at_us)
+    plans.drop_done_stops(state, courier)
+    plans.update_etas(state, courier, position, leaves_us)
+    update_plan_columns(state, courier)
+    refresh_courier(state, courier, at_us)
+
+
+def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None:
+    """Update the columns that depend on a courier's plan."""
+    number = state.courier_index[courier.courier_id]
+    etas.count_waits(state, courier, number)
+    if not courier.plan:
+        state.columns.set_plan(number, None, 0)
+        return
+    state.columns.set_plan(number, *plans.end_of(state, courier))
+
+
+def remove_from_courier(
+    state: MarketState, courier_id: str, job_id: str, event: Event, body: Ending, at: Point | None = None
+) -> None:
+    """Remove a job from its courier. ``body``: the event's body. ``at``: where the load has left them."""
+    courier = state.couriers[courier_id]
+    at_us = occurred_us(body, state.time_us)
+    if at is None:
+        count_distance_so_far(state, courier)
+    else:
+        _count_distance(state, courier, at, at_us)
+    courier.job_ids.remove(job_id)
+    plans.drop_done_stops(state, courier)
+    if at is not None:
+        plans.update_etas(state, courier, at, at_us)
+    if not courier.job_ids:
+        courier.free_time.CopyFrom(occurred_time(body, event.time))
+        state.columns.set_free(state.courier_index[courier_id], courier)
+    update_plan_columns(state, courier)
+    refresh_courier(state, courier, at_us)
+    clock = state.clocks[courier_id]
+    state.demand.add_engaged(clock.unchecked_us, isinstance(body, events_pb.JobCompleted | events_pb.JobFailed))
+    clock.end_job(body.unproven_basis_points)
+
+
+def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
+    """Add postings to a courier's earnings in the shift and in the open pay period."""
+    courier = state.couriers[courier_id]
+    amount = earned_amount(postings, courier_id)
+    courier.shift_pay_minor_units = saturated(courier.shift_pay_minor_units + amount)
+    clock = state.clocks[courier_id]
+    clock.earned = saturated(clock.earned + amount)
+    state.columns.shift_pay[state.courier_index[courier_id]] = courier.shift_pay_minor_units
+
+
+def open_period(state: MarketState, courier_id: str) -> None:
+    """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
+    clock = state.clocks[courier_id]
+    if not clock.period_start_us and state.policy.floor.HasField("engaged"):
+        _, end_us = pay_period(state.policy.floor.engaged, state.time_us, state.time_zone)
+        clock.begin_period(state.time_us, state.policy.version, end_us if state.policy.time_zone else 0)
+        push_period(state, courier_id)
+
+
+def push_period(state: MarketState, courier_id: str) -> None:
+    """Schedule the end of a courier's open pay period."""
+    end_us = state.period_end(courier_id)
+    if end_us is not None:
+        state.push_due(end_us, Due.PERIOD, courier_id)
+
+
+def exclude_courier(state: MarketState, job_id: str, courier_id: str) -> None:
+    """Exclude a courier from offers of a job for a time that grows with each repetition."""
+    couriers = state.exclusions.setdefault(job_id, {})
+    couriers[courier_id] = next_exclusion(state.policy.offers, couriers.get(courier_id), state.time_us)
+
+
+def keep_from_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:
+    """Exclude a courier from offers of a job that an operator takes from them. It does not count as a refusal.
+
+    For a scheduled job, the wait begins when the job joins the queue.
+    """
+    couriers = state.exclusions.setdefault(job.job_id, {})
+    before = couriers.get(courier_id, Exclusion(0, 0))
+    until_us = max(state.time_us, state.queue_moment(job)) + max(span(state.policy.offers.reoffer_after), UNASSIGNED_US)
+    couriers[courier_id] = Exclusion(max(until_us, before.until_us), before.times)
+
+
+def release(state: MarketState, kind: types_pb.SubjectKind, subject_id: str | None = None) -> None:
+    """Let a quarantined subject take part again. ``subject_id`` None: all subjects of the kind."""
+    for key in [key for key in state.quarantined if key[0] == kind and subject_id in (None, key[1])]:
+        del state.quarantined[key]

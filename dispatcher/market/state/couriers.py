@@ -1,0 +1,386 @@
+"""What a market keeps of its couriers: columns for rounds, clocks of shifts and pay periods, and admissions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import tzinfo
+
+import numpy as np
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.ids import MAX_NEW_ROWS
+from dispatcher.core.times import LATEST_US, SECOND, duration, micros
+from dispatcher.market.state.positions import PositionDelta, logged_moves_e7, logged_numbers
+from dispatcher.market.state.rounds import vehicle_mask
+from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
+from dispatcher.policy.defaults import time_zone_of
+from geo.units import E7, Floats, Ints, Point, on_grid_e7, to_e7
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Columns
+
+OPEN_ENDED = np.iinfo(np.int64).max
+NOWHERE = np.iinfo(np.int64).min
+# Round a shift's start position to this many decimals (about 1 km), because most couriers start at home.
+START_DECIMALS = 2
+
+
+class CourierColumns:
+    """Columns with one row for each courier number. Number 0 is unused. Times are market times in microseconds.
+
+    - ``latitude_e7``, ``longitude_e7``, ``position_us``: position on the log, and when the courier is there
+    - ``start_latitude_e7``, ``start_longitude_e7``: where the shift began, rounded to START_DECIMALS, or
+      NOWHERE if it is not known
+    - ``free_us``: since when the courier is free; ``shift_end_us``: planned end of the shift, or OPEN_ENDED
+    - ``vehicle``: bit of the vehicle type; ``persons``, ``parcels``, ``weight_g``: capacity
+    - ``stated_mps``: the speed that the courier has stated, or 0; float64, while all other columns are int64
+    - ``available``: 1 if free for an offer; ``en_route``: 1 with jobs in progress and no open offer; ``has_offer``: 1
+      with an open offer and no job in progress; ``jobs``: number of jobs in progress
+    - ``end_us``, ``end_latitude_e7``, ``end_longitude_e7``: when and where the plan ends
+    - ``home_latitude_e7``, ``home_longitude_e7``: destination that the courier has set, or NOWHERE
+    - ``online_us``, ``shift_pay``: start and earnings (minor units) of the shift
+    - ``may_reorder``: 1 if new stops may come between accepted ones
+    - ``reserved_us``, ``reserved_latitude_e7``, ``reserved_longitude_e7``: when and where the courier's next reserved
+      job begins; 0 if there is none
+    """
+
+    latitude_e7: Ints
+    longitude_e7: Ints
+    position_us: Ints
+    start_latitude_e7: Ints
+    start_longitude_e7: Ints
+    free_us: Ints
+    shift_end_us: Ints
+    vehicle: Ints
+    persons: Ints
+    parcels: Ints
+    weight_g: Ints
+    stated_mps: Floats
+    available: Ints
+    en_route: Ints
+    has_offer: Ints
+    jobs: Ints
+    end_us: Ints
+    end_latitude_e7: Ints
+    end_longitude_e7: Ints
+    home_latitude_e7: Ints
+    home_longitude_e7: Ints
+    online_us: Ints
+    shift_pay: Ints
+    may_reorder: Ints
+    reserved_us: Ints
+    reserved_latitude_e7: Ints
+    reserved_longitude_e7: Ints
+
+    def __init__(self) -> None:
+        self._grow(256)
+        self.ids: list[str] = [""]
+        self.skills: dict[int, frozenset[str]] = {}
+        # Rows of dispatcher.market.travel.plans, cached until the plan changes.
+        self.plans: dict[int, Floats] = {}
+
+    def _grow(self, rows: int) -> None:
+        for name in CourierColumns.__annotations__:
+            column = np.zeros(rows, np.float64 if name == "stated_mps" else np.int64)
+            before = getattr(self, name, column[:0])
+            column[: before.size] = before
+            setattr(self, name, column)
+
+    def grow_to(self, number: int) -> None:
+        """Add rows up to this number. Raise ValueError for a number more than MAX_NEW_ROWS beyond the last row."""
+        if number > self.latitude_e7.size + MAX_NEW_ROWS:
+            raise ValueError(f"courier number {number} is too far above the last one")
+        while number >= self.latitude_e7.size:
+            self._grow(2 * self.latitude_e7.size)
+
+    def enter(self, number: int, courier: courier_pb.Courier) -> None:
+        """Fill in the row of a courier who comes online, or is restored from a snapshot."""
+        self.grow_to(number)
+        while len(self.ids) <= number:
+            self.ids.append("")
+        self.ids[number] = courier.courier_id
+        profile = courier.profile
+        self.vehicle[number] = vehicle_mask([profile.vehicle_type])
+        self.persons[number] = profile.capacity.persons
+        self.parcels[number] = profile.capacity.parcels
+        self.weight_g[number] = profile.capacity.weight_grams
+        self.stated_mps[number] = profile.speed_mps
+        shift_end = micros(courier.shift_end) if courier.HasField("shift_end") else LATEST_US
+        self.shift_end_us[number] = shift_end if shift_end < LATEST_US else OPEN_ENDED
+        self.online_us[number] = micros(courier.online_time)
+        self.may_reorder[number] = courier.may_reorder
+        self.shift_pay[number] = courier.shift_pay_minor_units
+        self.set_home(number, courier)
+        self.set_free(number, courier)
+        self.skills.pop(number, None)
+        if profile.skills:
+            self.skills[number] = frozenset(profile.skills)
+        self.refresh(number, courier)
+
+    def refresh(self, number: int, courier: courier_pb.Courier) -> None:
+        """Update the columns that follow from the courier's state, jobs and offer."""
+        jobs, has_offer, stays = len(courier.job_ids), bool(courier.offer_id), not courier.closing
+        self.available[number] = stays and courier.state == courier_pb.COURIER_STATE_FREE
+        self.jobs[number] = jobs
+        self.en_route[number] = stays and jobs > 0 and not has_offer
+        self.has_offer[number] = stays and has_offer and not jobs
+
+    def set_free(self, number: int, courier: courier_pb.Courier) -> None:
+        """Update the time at which the courier became free, if the record has one."""
+        if courier.HasField("free_time"):
+            self.free_us[number] = micros(courier.free_time)
+
+    def set_home(self, number: int, courier: courier_pb.Courier) -> None:
+        """Update the destination that the courier has set, or none."""
+        home = courier.destination if courier.HasField("destination") else None
+        self.home_latitude_e7[number] = NOWHERE if home is None else to_e7(home.latitude)
+        self.home_longitude_e7[number] = NOWHERE if home is None else to_e7(home.longitude)
+
+    def set_plan(self, number: int, end: Point | None, end_us: int) -> None:
+        """Update where and when the plan ends; ``end`` None: the courier has no plan."""
+        self.plans.pop(number, None)
+        self.end_us[number] = end_us
+        if end is None:
+            return
+        self.end_latitude_e7[number], self.end_longitude_e7[number] = to_e7(end[0]), to_e7(end[1])
+
+    def set_reserved(self, number: int, pickup: types_pb.Position | None, at_us: int) -> None:
+        """Update when and where the next reserved job begins; ``pickup`` None: the courier has reserved none."""
+        self.grow_to(number)
+        self.reserved_us[number] = 0 if pickup is None else at_us
+        if pickup is not None:
+            self.reserved_latitude_e7[number] = to_e7(pickup.latitude)
+            self.reserved_longitude_e7[number] = to_e7(pickup.longitude)
+
+    # --- positions
+
+    def begin_at(self, number: int, latitude_e7: int, longitude_e7: int, at_us: int) -> None:
+        """Place a courier who begins a shift."""
+        self.latitude_e7[number], self.longitude_e7[number], self.position_us[number] = latitude_e7, longitude_e7, at_us
+        start = on_grid_e7(np.array([latitude_e7, longitude_e7], np.int64), START_DECIMALS)
+        self.start_latitude_e7[number], self.start_longitude_e7[number] = start
+
+    def last_point(self, number: int) -> Point:
+        """Return the last position of a courier on the log."""
+        return self.latitude_e7.item(number) / E7, self.longitude_e7.item(number) / E7
+
+    def last_position(self, number: int) -> types_pb.Position:
+        """Return ``last_point`` as a message."""
+        latitude, longitude = self.last_point(number)
+        return types_pb.Position(latitude=latitude, longitude=longitude)
+
+    def positions_with(self, moved: PositionDelta) -> tuple[Ints, Ints]:
+        """Return latitude and longitude by courier number, fixed-point degrees. Live positions replace logged ones."""
+        latitude, longitude = self.latitude_e7.copy(), self.longitude_e7.copy()
+        latitude[moved.numbers], longitude[moved.numbers] = moved.latitude_e7, moved.longitude_e7
+        return latitude, longitude
+
+    def delta_of(self, body: events_pb.RoundSettled) -> PositionDelta:
+        """Return the live positions that a round used. The columns must be as they were when it was opened."""
+        numbers = logged_numbers(body)
+        latitude, longitude = logged_moves_e7(body)
+        return PositionDelta(
+            numbers,
+            self.latitude_e7[numbers] + latitude,
+            self.longitude_e7[numbers] + longitude,
+            np.array(body.moved_in_ms, np.int64) if body.moved_in_ms else None,
+        )
+
+    def move(self, body: events_pb.RoundSettled) -> None:
+        """Update the positions by the event of a round."""
+        if not body.moved_number_deltas:
+            return
+        # A log repair may have skipped a courier's first event. Add rows, so that the other couriers still move.
+        self.grow_to(sum(body.moved_number_deltas[:]))
+        moved = self.delta_of(body)
+        numbers = moved.numbers
+        self.latitude_e7[numbers], self.longitude_e7[numbers] = moved.latitude_e7, moved.longitude_e7
+        self.position_us[numbers] = micros(body.as_of) + (0 if moved.in_ms is None else moved.in_ms * 1000)
+
+    # --- availability
+
+    def online_numbers(self) -> Ints:
+        """Return the numbers, ascending, of couriers online who are not ending their shift.
+
+        Couriers with jobs in progress are left out while they have another offer.
+        """
+        count = len(self.ids)
+        online = self.available[:count] | self.en_route[:count] | self.has_offer[:count]
+        return online.nonzero()[0]
+
+    def numbers_with_jobs(self) -> Ints:
+        """Return the numbers, ascending, of couriers with jobs in progress, also those who are ending their shift."""
+        return self.jobs[: len(self.ids)].nonzero()[0]
+
+    def available_numbers(self) -> Ints:
+        """Return the numbers, ascending, of couriers who are free for an offer."""
+        return self.available[: len(self.ids)].nonzero()[0]
+
+    def en_route_numbers(self) -> Ints:
+        """Return the numbers, ascending, of couriers with jobs in progress and no open offer."""
+        return self.en_route[: len(self.ids)].nonzero()[0]
+
+
+# --- Clocks
+
+# Phases of a shift. New York's Taxi and Limousine Commission calls them P1, P2, P2w and P3.
+WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB = range(4)
+PHASE_OF = complete(
+    {
+        courier_pb.COURIER_STATE_FREE: WAITING,
+        courier_pb.COURIER_STATE_OFFERED: WAITING,
+        courier_pb.COURIER_STATE_TO_PICKUP: TO_PICKUP,
+        courier_pb.COURIER_STATE_AT_PICKUP: AT_PICKUP,
+        courier_pb.COURIER_STATE_WITH_JOB: WITH_JOB,
+    },
+    numbers_of(courier_pb.CourierState),
+    "phases of couriers",
+    without={courier_pb.COURIER_STATE_OFFLINE},
+)
+
+
+@dataclass(slots=True)
+class Clock:
+    """A courier's shift and pay period totals. Times are in microseconds, up to ``counted_until_us`` (market time).
+
+    ``shift_us``: time of the shift by phase. ``period_start_us``: start of the open pay period, 0 without one, with its
+    ``engaged_us``, ``engaged_metres`` and ``earned`` (minor units, without tips). ``shift_top_up``: what settled pay
+    periods have added to the pay of this shift, in minor units. ``shift_policy``, ``period_policy``: version of the
+    policy with which the shift and the pay period began. ``position``, ``position_us``: the place and time up to which
+    ``engaged_metres`` is counted. ``unchecked_us``, ``unchecked_metres``: the part of the engaged time and distance
+    since the last job ended. ``unproven_us``, ``unproven_metres``: the earlier part that the evidence does not support.
+    """
+
+    counted_until_us: int = 0
+    shift_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
+    period_start_us: int = 0
+    engaged_us: int = 0
+    engaged_metres: int = 0
+    earned: int = 0
+    shift_top_up: int = 0
+    shift_policy: int = 0
+    period_policy: int = 0
+    position: Point = (0.0, 0.0)
+    position_us: int = 0
+    unchecked_us: int = 0
+    unchecked_metres: int = 0
+    unproven_us: int = 0
+    unproven_metres: int = 0
+    # Fixed when the pay period begins, so that no change of the time zone moves it. 0 in a market without a time zone.
+    period_end_us: int = 0
+
+    def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
+        """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
+        passed = max(at_us - self.counted_until_us, 0)
+        phase = PHASE_OF.get(state)
+        if phase is not None:
+            self.shift_us[phase] += passed
+            if phase != WAITING:
+                self.engaged_us += passed
+                self.unchecked_us += passed
+        self.counted_until_us += passed
+
+    def engaged_until(self, state: courier_pb.CourierState, now_us: int) -> int:
+        """Return the engaged time of the pay period, including the current phase."""
+        running = PHASE_OF.get(state, WAITING) != WAITING
+        return self.engaged_us + (now_us - self.counted_until_us if running else 0)
+
+    def unchecked_until(self, state: courier_pb.CourierState, now_us: int) -> int:
+        """Return the engaged time since the last job ended, including the current phase."""
+        return self.engaged_until(state, now_us) - self.engaged_us + self.unchecked_us
+
+    def add_distance(self, metres: int) -> None:
+        """Count engaged metres."""
+        self.engaged_metres = saturated(self.engaged_metres + metres)
+        self.unchecked_metres = saturated(self.unchecked_metres + metres)
+
+    def end_job(self, unproven_basis_points: int) -> None:
+        """Count a share of the engaged time and distance since the last job as unproven."""
+        self.unproven_us += rounded(self.unchecked_us * unproven_basis_points, BASIS_POINTS)
+        self.unproven_metres += rounded(self.unchecked_metres * unproven_basis_points, BASIS_POINTS)
+        self.unchecked_us = self.unchecked_metres = 0
+
+    def begin_shift(self, now_us: int, policy_version: int, position: Point) -> None:
+        """Reset the clocks of the shift, which begins at ``position``."""
+        self.shift_policy = policy_version
+        self.position, self.position_us = position, now_us
+        self.counted_until_us, self.shift_us, self.shift_top_up = now_us, [0, 0, 0, 0], 0
+
+    def add_top_up(self, amount: int) -> None:
+        """Add the top-up of a pay period to the shift, by the share of the engaged time that is in the shift."""
+        if self.engaged_us:
+            in_shift_us = min(sum(self.shift_us) - self.shift_us[WAITING], self.engaged_us)
+            self.shift_top_up = saturated(self.shift_top_up + rounded(amount * in_shift_us, self.engaged_us))
+
+    def begin_period(self, now_us: int, policy_version: int, end_us: int = 0) -> None:
+        """Begin a pay period."""
+        self.period_policy, self.period_end_us = policy_version, end_us
+        self.period_start_us, self.engaged_us, self.engaged_metres, self.earned = now_us, 0, 0, 0
+        self.unchecked_us = self.unchecked_metres = self.unproven_us = self.unproven_metres = 0
+
+    def end_period(self) -> None:
+        """End the pay period, without a new one."""
+        self.begin_period(0, 0)
+
+    def view(self, state: courier_pb.CourierState, now_us: int) -> courier_pb.WorkClocks:
+        """Return the times of the shift as a message, including the current phase."""
+        spent = list(self.shift_us)
+        phase = PHASE_OF.get(state)
+        if phase is not None:
+            spent[phase] += now_us - self.counted_until_us
+        return courier_pb.WorkClocks(
+            waiting=duration(spent[WAITING]),
+            to_pickup=duration(spent[TO_PICKUP]),
+            at_pickup=duration(spent[AT_PICKUP]),
+            with_job=duration(spent[WITH_JOB]),
+        )
+
+
+# --- Admissions
+
+# How long before a document expires its courier gets a notice.
+NOTICE_US = 14 * 86_400 * SECOND
+
+
+def admission_problems(policy: policy_pb.Policy, admission: courier_pb.Admission | None, now_us: int) -> Iterator[str]:
+    """Yield a sentence for each missing or expired document; nothing if the policy requires no admission."""
+    if not policy.couriers.HasField("admission"):
+        return
+    required = policy.couriers.admission.documents
+    if admission is None:
+        documents = f" Required documents: {', '.join(map(name_of, required))}." if required else ""
+        yield f"An operator must admit you first.{documents}"
+        return
+    held = {document.kind for document in admission.documents}
+    for kind in required:
+        if kind not in held:
+            yield f"The document “{name_of(kind)}” is missing."
+    yield from expired_documents(admission, now_us, time_zone_of(policy))
+
+
+def expired_documents(admission: courier_pb.Admission, now_us: int, zone: tzinfo) -> Iterator[str]:
+    """Yield a sentence for each document that has expired."""
+    for document in admission.documents:
+        if document.HasField("expire_time") and micros(document.expire_time) <= now_us:
+            expired = moment_text(micros(document.expire_time), zone)
+            yield f"The document “{name_of(document.kind)}” expired at {expired}."
+
+
+def name_of(kind: str) -> str:
+    """Return the kind of a document for people."""
+    return kind.replace("_", " ")
+
+
+def next_notice_us(admission: courier_pb.Admission) -> int | None:
+    """Return when the courier gets the next notice about documents that expire, or None.
+
+    Documents that expire within NOTICE_US of the admission get no notice, because the admission lists them.
+    """
+    expiring = (micros(document.expire_time) for document in admission.documents if document.HasField("expire_time"))
+    last_us = micros(admission.notice_time)
+    return min((at_us - NOTICE_US for at_us in expiring if at_us - NOTICE_US > last_us), default=None)

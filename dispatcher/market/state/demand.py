@@ -1,0 +1,131 @@
+"""What a market keeps for forecasts: jobs by hour and place, and the courier time of a job. It names no person."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime, tzinfo
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core.times import HOUR_US, SECOND, micros, timestamp
+from geo.positions.cells import AREA_RESOLUTION, cell_at
+from geo.units import Ints, Point
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+WEEK_HOURS = 7 * 24
+KEPT_HOURS = 8 * WEEK_HOURS
+# Jobs of further places count for ELSEWHERE, until a place has had no job for KEPT_HOURS.
+MAX_PLACES = 512
+# When this many jobs have been timed, their weight is halved. So the mean follows the market.
+TIMED_JOBS = 2000
+# A job that is cancelled sooner after it joined the queue does not count, so that free cancellations steer nobody.
+PATIENCE_US = 5 * 60 * SECOND
+
+
+class Place(NamedTuple):
+    """The part of an H3 cell that lies in a named zone, or in none if ``zone`` is empty."""
+
+    zone: str
+    cell: int
+
+
+ELSEWHERE = Place("", 0)
+
+
+def place_of(zones: ZoneSet, pickup: Point) -> Place:
+    """Return the place for which a job counts."""
+    return Place(zones.district_of(*pickup), cell_at(*pickup, AREA_RESOLUTION))
+
+
+def hour_shift_us(at_us: int, time_zone: tzinfo) -> int:
+    """Return how long before the hours of UTC the local hours begin: 0 in most time zones, 30 minutes in India."""
+    offset = datetime.fromtimestamp(at_us // SECOND, time_zone).utcoffset()
+    return round(offset.total_seconds()) * SECOND % HOUR_US if offset else 0
+
+
+def hour_number(at_us: int, time_zone: tzinfo) -> int:
+    """Return the number of the local hour of a market time. A change of the clocks skips and repeats no number."""
+    return (at_us + hour_shift_us(at_us, time_zone)) // HOUR_US
+
+
+@dataclass(slots=True)
+class DemandHistory:
+    """The jobs of the last KEPT_HOURS.
+
+    ``jobs``: by place, shape (KEPT_HOURS,); the last entry is the hour with the number ``last_hour``. ``first_us``:
+    market time of the first job, None before it. ``engaged_us``: the time that couriers spent on ``timed_jobs`` jobs.
+    """
+
+    jobs: dict[Place, Ints] = field(default_factory=dict)
+    last_hour: int = 0
+    first_us: int | None = None
+    engaged_us: int = 0
+    timed_jobs: int = 0
+
+    def add(self, at_us: int, time_zone: tzinfo, place: Place = ELSEWHERE) -> None:
+        """Count a job that needs a courier from ``at_us`` on. Add jobs in order of time."""
+        if self.first_us is None:
+            self.first_us = at_us
+        hour = hour_number(at_us, time_zone)
+        if hour > self.last_hour:
+            moved = zip(self.jobs, self.until(hour), strict=True)
+            self.jobs, self.last_hour = {known: row for known, row in moved if row.any()}, hour
+        if place not in self.jobs and len(self.jobs) >= MAX_PLACES:
+            place = ELSEWHERE
+        if place not in self.jobs:
+            self.jobs[place] = np.zeros(KEPT_HOURS, np.int64)
+        self.jobs[place][-1] += 1
+
+    def cancel(self, at_us: int, time_zone: tzinfo, place: Place, now_us: int) -> None:
+        """Stop counting a job that was added at ``at_us``, unless it has waited for PATIENCE_US."""
+        row, age = self.jobs.get(place), self.last_hour - hour_number(at_us, time_zone)
+        if row is not None and now_us - at_us < PATIENCE_US and 0 <= age < KEPT_HOURS and row[-1 - age]:
+            row[-1 - age] -= 1
+
+    def add_engaged(self, engaged_us: int, jobs: int) -> None:
+        """Count a courier's time on jobs, and the number of jobs that have ended with it."""
+        self.engaged_us += engaged_us
+        self.timed_jobs += jobs
+        if self.timed_jobs >= TIMED_JOBS:
+            self.engaged_us, self.timed_jobs = self.engaged_us // 2, self.timed_jobs // 2
+
+    def until(self, hour: int) -> Ints:
+        """Return the jobs of each place in the hours up to the one with this number, shape (places, KEPT_HOURS)."""
+        passed = min(max(hour - self.last_hour, 0), KEPT_HOURS)
+        counts = np.zeros((len(self.jobs), KEPT_HOURS), np.int64)
+        for row, jobs in zip(counts, self.jobs.values(), strict=True):
+            row[: KEPT_HOURS - passed] = jobs[passed:]
+        return counts
+
+    def save(self) -> snapshot_pb.DemandHistory:
+        """Return the history as a message."""
+        saved = snapshot_pb.DemandHistory(
+            last_hour=self.last_hour,
+            first_time=None if self.first_us is None else timestamp(self.first_us),
+            engaged_us=self.engaged_us,
+            timed_jobs=self.timed_jobs,
+        )
+        for place, jobs in self.jobs.items():
+            saved.places.add(zone=place.zone, cell=place.cell, jobs=np.trim_zeros(jobs, "f").tolist())
+        return saved
+
+    @classmethod
+    def restore(cls, saved: snapshot_pb.DemandHistory) -> DemandHistory:
+        """Return the history of a message."""
+        jobs = {
+            Place(row.zone, row.cell): np.pad(np.array(row.jobs, np.int64), (KEPT_HOURS - len(row.jobs), 0))
+            for row in saved.places
+        }
+        first_us = micros(saved.first_time) if saved.HasField("first_time") else None
+        return cls(jobs, saved.last_hour, first_us, saved.engaged_us, saved.timed_jobs)
+
+
+MOVE, STAY = courier_pb.NUDGE_KIND_MOVE, courier_pb.NUDGE_KIND_STAY
+
+
+def is_advice(nudge: courier_pb.Nudge) -> bool:
+    """Return whether a nudge is advice that the courier asked for."""
+    return nudge.kind in (MOVE, STAY)

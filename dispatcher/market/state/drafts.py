@@ -1,0 +1,42 @@
+"""Draft the events of one decision."""
+
+from __future__ import annotations
+
+from google.protobuf.message import Message
+
+from dispatcher.core.commands import Request, idempotency_key
+from dispatcher.core.ids import new_id
+from dispatcher.core.times import set_time
+from dispatcher.market.state.market import MarketState
+from gig.v1 import events_pb2 as events_pb
+
+
+class Drafts:
+    """The events of one decision: numbered after the last event of the state, and all at the same time."""
+
+    def __init__(self, state: MarketState, now_us: int) -> None:
+        self.events: list[events_pb.Event] = []
+        self._state = state
+        self._sequence = state.sequence
+        self.now_us = now_us
+
+    def add(self, **body: Message) -> events_pb.Event:
+        """Append an event and return it. Pass the body as ``name=message``, or fill it in afterwards."""
+        event = events_pb.Event()
+        for name, message in body.items():
+            getattr(event, name).CopyFrom(message)  # the constructor would serialise and parse the message
+        event.sequence = self._sequence + len(self.events) + 1
+        set_time(event.time, self.now_us)
+        self.events.append(event)
+        return event
+
+    def new_id(self, kind: str, event: events_pb.Event, index: int = 0) -> str:
+        """Return the id of something that a drafted event creates. ``index``: counts things of the same ``kind``."""
+        return new_id(self._state.market_id, self._state.secret, kind, event.sequence, index)
+
+    def attach_idempotency_key(self, request: Request, subject_id: str) -> None:
+        """Record the request on the first event, so that a repetition returns ``subject_id`` and changes nothing."""
+        if self.events:
+            key = idempotency_key(self._state.secret, request)
+            logged = self.events[0].request
+            logged.call_key, logged.digest, logged.subject_id = key.call_key, key.digest, subject_id

@@ -1,0 +1,151 @@
+"""What a market keeps for its jobs: their stops as plain numbers, and the delays that it has learned."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from dispatcher.core.medians import NestedMedians
+from dispatcher.core.times import SECOND
+from dispatcher.market.job_model.stops import Visit
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+
+class Itinerary(NamedTuple):
+    """The visits of a job in order. They are valid only for this ``job`` object, which a change of stops replaces."""
+
+    job: job_pb.Job
+    visits: list[Visit]
+
+
+# --- Learned times by place
+
+# The market forgets a place without a job for this long, or sooner if the policy coarsens positions sooner.
+PLACES_KEPT_US = 28 * 86_400 * SECOND
+# The weights of the prior, the market and the place. Kitchens differ much more than their orders do, so the first
+# order of a place already says a lot. One stay at a stop says little.
+_PREPARATION_WEIGHTS, _STOP_WEIGHTS = (5, 0.2, 5), (5, 5, 5)
+
+
+def new_learned_times() -> dict[int, NestedMedians]:
+    """Return the estimators of a new market, by LearnedTime."""
+    return {
+        kind: NestedMedians(_PREPARATION_WEIGHTS if kind == snapshot_pb.LEARNED_TIME_PREPARATION else _STOP_WEIGHTS)
+        for kind in snapshot_pb.LearnedTime.values()
+        if kind
+    }
+
+
+# --- Learned delays
+#
+# Learned delays affect only the times that clients see, not the decisions of rounds.
+
+# The moving averages cover about this many of the latest legs.
+RECENT_LEGS = 1000
+# Prior: a new market acts as if the travel model had been exact on FIRST_LEGS legs of each length (seconds).
+FIRST_LEGS, FIRST_LENGTHS_S = 5.0, (0.0, 600.0)
+# The bounds of a leg's duration, as multiples of the model's, and seconds that may be added for the start and the end.
+LEAST_RATIO, MOST_RATIO, MOST_ADDED_S = 0.25, 4.0, 300.0
+# Prior: later jobs delay nobody. It has the weight of one job with 10 minutes of slack (``spare_s``) that waits for 5.
+FIRST_SPARE_S2 = 600.0 * 300.0
+# Cap on a job's slack in seconds. A job without a promise has this much.
+MOST_SPARE_S = 600
+# Cap on the seconds of delay that one job adds, because a place without a route is infinitely far.
+LONGEST_DELAY_S = 3600.0
+# The greatest share of a wait that is expected to come from later jobs.
+MOST_ADDED_SHARE = 0.75
+# Half-life of the weight of an observed wait, in market seconds.
+HALF_LIFE_S = 300.0
+
+
+def _zeros() -> list[float]:
+    return [0.0, 0.0, 0.0]
+
+
+class OpenStop(NamedTuple):
+    """A stop that an accepted job waits for. ``spare_s``: by how much later jobs could delay the job at acceptance."""
+
+    job_id: str
+    kind: job_pb.StopKind
+    spare_s: int
+
+
+def open_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
+    """Return the pickups and drop-offs of a plan. ``spare_s``: by job; jobs that are missing do not count."""
+    return [
+        OpenStop(stop.job_id, stop.kind, spare_s[stop.job_id])
+        for stop in plan
+        if stop.job_id in spare_s and stop.kind != job_pb.STOP_KIND_BETWEEN
+    ]
+
+
+@dataclass(slots=True)
+class StopDelays:
+    """Learned delays. The last three lists are indexed by StopKind.
+
+    ``legs``: the number of legs, and the sums of x, y, x² and xy, where x is the duration by the travel model and y the
+    actual one, in seconds. ``added_s``: by how much later jobs delayed stops. ``stops``: the stops that accepted jobs
+    wait for, by courier number. ``open_s``: the sum of their ``spare_s``, and ``spare_s2``: its integral over time, up
+    to the market time ``as_of_us``.
+    """
+
+    legs: list[float] = field(default_factory=lambda: [0.0] * 5)
+    spare_s2: list[float] = field(default_factory=_zeros)
+    added_s: list[float] = field(default_factory=_zeros)
+    as_of_us: int = 0
+    open_s: list[int] = field(default_factory=lambda: [0, 0, 0])
+    stops: dict[int, list[OpenStop]] = field(default_factory=dict)
+
+    def add_leg(self, model_s: float, actual_s: float) -> None:
+        """Count a leg that a courier has driven."""
+        if not model_s < LONGEST_DELAY_S:  # such a long leg would dominate the fit
+            return
+        actual_s = min(max(actual_s, LEAST_RATIO * model_s), MOST_RATIO * model_s + MOST_ADDED_S)
+        (count, x, y, xx, xy), kept = self.legs, 1 - 1 / RECENT_LEGS
+        self.legs = [
+            kept * count + 1.0,
+            kept * x + model_s,
+            kept * y + actual_s,
+            kept * xx + model_s**2,
+            kept * xy + model_s * actual_s,
+        ]
+
+    def expected_leg_s(self, model_s: float) -> float:
+        """Return the expected seconds of a leg, from a least-squares line fitted to the recent legs."""
+        count, x, y, xx, xy = self.legs
+        for length_s in FIRST_LENGTHS_S:
+            count, x, y = count + FIRST_LEGS, x + FIRST_LEGS * length_s, y + FIRST_LEGS * length_s
+            xx, xy = xx + FIRST_LEGS * length_s**2, xy + FIRST_LEGS * length_s**2
+        ratio = min(max((count * xy - x * y) / (count * xx - x * x), LEAST_RATIO), MOST_RATIO)
+        return max((y - ratio * x) / count + ratio * model_s, 0.0)
+
+    def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:
+        """Count the waits up to now. Then replace the open stops of courier ``number`` with ``stops``."""
+        passed_s = max(now_us - self.as_of_us, 0) / SECOND
+        if passed_s and (self.stops or any(self.spare_s2) or any(self.added_s)):
+            fading = 0.5 ** (passed_s / HALF_LIFE_S)
+            spares = zip(self.spare_s2, self.open_s, strict=True)
+            self.spare_s2 = [fading * spare + open_s * passed_s for spare, open_s in spares]
+            self.added_s = [fading * added for added in self.added_s]
+        if passed_s:
+            self.as_of_us = now_us
+        for stop in self.stops.pop(number, ()):
+            self.open_s[stop.kind] -= stop.spare_s
+        for stop in stops:
+            self.open_s[stop.kind] += stop.spare_s
+        if stops:
+            self.stops[number] = stops
+
+    def add_delay(self, kind: job_pb.StopKind, seconds: float) -> None:
+        """Count that a new job delays a stop of an earlier one. Negative if the stop comes earlier."""
+        self.added_s[kind] += min(max(seconds, -LONGEST_DELAY_S), LONGEST_DELAY_S)
+
+    def expected_wait_s(self, kind: job_pb.StopKind, wait_s: float, spare_s: int) -> float:
+        """Return how long a job waits for a stop that would be ``wait_s`` away without later jobs.
+
+        Later jobs add at most ``spare_s``, because rounds keep the promise.
+        """
+        share = spare_s * self.added_s[kind] / (self.spare_s2[kind] + FIRST_SPARE_S2)
+        return min(wait_s / (1 - min(max(share, 0.0), MOST_ADDED_SHARE)), wait_s + spare_s)

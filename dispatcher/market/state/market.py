@@ -1,0 +1,456 @@
+"""The state of a market. Only events change it (dispatcher.market.engine.apply)."""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+from datetime import UTC
+from typing import NamedTuple
+from zoneinfo import ZoneInfo
+
+from dispatcher.core.commands import Request, SeenAt, idempotency_key
+from dispatcher.core.errors import NotFound, RequestReused, WrongState
+from dispatcher.core.ids import erased_call_key
+from dispatcher.core.medians import NestedMedians
+from dispatcher.core.plugins import NO_PLUGINS, Plugins
+from dispatcher.core.times import micros, span
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.parameters import JobRules, job_rules_of
+from dispatcher.market.job_model.promises import last_chance_us, patient_until_us
+from dispatcher.market.job_model.stops import NEVER, Visit, expected_visits, ready_us, wanted_us
+from dispatcher.market.state.arrivals import Arrivals
+from dispatcher.market.state.changes import ASKED
+from dispatcher.market.state.clients import ClientJobs
+from dispatcher.market.state.couriers import Clock, CourierColumns, next_notice_us
+from dispatcher.market.state.deadlines import Due, DueEntries, DueEntry
+from dispatcher.market.state.demand import DemandHistory
+from dispatcher.market.state.devices import Access
+from dispatcher.market.state.jobs import Itinerary, StopDelays, new_learned_times
+from dispatcher.market.state.positions import Phones, PositionDelta
+from dispatcher.market.state.rounds import Exclusion, QueuedJob
+from dispatcher.market.state.series import SeriesBook, place_us
+from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
+from dispatcher.market.state.travel_models import move_learned_hours, travel_model
+from dispatcher.market.state.zone_queue import ZoneQueue
+from dispatcher.money.accounts import OpenAccounts
+from dispatcher.money.floors import pay_period
+from dispatcher.money.surge import SurgeField
+from dispatcher.money.tariffs import rates_of, tariff_for
+from dispatcher.policy.defaults import client_limits, time_zone_of
+from geo.positions.cells import CellCache, CellGrid
+from geo.travel.models import TravelTime
+from geo.travel.roads.model import Roads
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from ratings.book import RatingBook, ScoreRules
+from ratings.standing import StandingRule
+
+
+@dataclass(slots=True)
+class ClosedOffer:
+    """An offer that was answered, timed out or was withdrawn."""
+
+    courier_id: str
+    outcome: courier_pb.OfferOutcome
+    time_us: int
+    job_ids: tuple[str, ...]
+
+
+class KeptRequest(NamedTuple):
+    """A request on the log, with the market time and sequence of the event that carries it."""
+
+    request: events_pb.Request
+    time_us: int
+    sequence: int
+
+
+@dataclass(slots=True)
+class MarketState:
+    """Everything that a market remembers. Read it from outside this package through dispatcher.market.queries."""
+
+    market_id: str = ""
+    # The key of this market's hashes; empty until the log holds one.
+    secret: bytes = b""
+    sequence: int = 0
+    time_us: int = 0
+    policy: policy_pb.Policy = field(default_factory=policy_pb.Policy)
+    # Earlier policies whose terms or guarantees can still apply to a job, shift or pay period; the oldest first
+    earlier_policies: list[policy_pb.Policy] = field(default_factory=list)
+    # The table and the router of a market that is served or simulated. They do not come from the log.
+    roads: Roads = field(default_factory=Roads)
+    # Digest of the table that the market uses according to its log; empty if it uses none.
+    roads_digest: bytes = b""
+    # The plug-ins of a replay, of which the market calls pricing and advice. They do not come from the log.
+    plugins: Plugins = NO_PLUGINS
+    # None in a simulation, which knows what its couriers do. They do not come from the log.
+    phones: Phones | None = None
+    # job id -> what positions have shown up to its last stop. Holds only jobs in progress.
+    evidence: dict[str, events_pb.JobEvidence] = field(default_factory=dict)
+    # The cells (degree_cell) in which jobs have had their pickup
+    job_cells: set[int] = field(default_factory=set)
+    travel: TravelTime | None = None
+    # The rules of the policy's time zone as the log holds them; empty if it names none.
+    time_zone_rules: bytes = b""
+    # job id -> whether its pickup report was flagged as implausible. Holds only picked-up jobs whose courier has made
+    # no other stop since the pickup.
+    direct: dict[str, bool] = field(default_factory=dict)
+    delays: StopDelays = field(default_factory=StopDelays)
+    # By LearnedTime
+    learned_times: dict[int, NestedMedians] = field(default_factory=new_learned_times)
+    zones: ZoneSet = field(default_factory=ZoneSet)
+    zones_geojson: str = ""
+    # The sequence number of the event that set the zones: their version.
+    zones_sequence: int = 0
+    jobs: dict[str, job_pb.Job] = field(default_factory=dict)
+    last_job_number: int = 0
+    client_jobs: ClientJobs = field(default_factory=ClientJobs)
+    # client id -> the limits that operators have set for this client
+    own_limits: dict[str, policy_pb.ClientLimits] = field(default_factory=dict)
+    # client id -> all versions of the client's own tariff, the oldest first
+    client_tariffs: dict[str, list[transparency_pb.ClientTariff]] = field(default_factory=dict)
+    # A cache for jobs that have not ended
+    itineraries: dict[str, Itinerary] = field(default_factory=dict)
+    queue: dict[str, QueuedJob] = field(default_factory=dict)
+    series: SeriesBook = field(default_factory=SeriesBook)
+    # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
+    truncated: tuple[str, ...] = ()
+    # The plan of the last round: the number of the courier for each job that it did not offer yet.
+    planned: dict[str, int] = field(default_factory=dict)
+    offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
+    # In order of time. An OrderedDict, because deleting from the front makes finding the first item of a dict slow.
+    closed_offers: OrderedDict[str, ClosedOffer] = field(default_factory=OrderedDict)
+    # Open offers to reserve scheduled jobs
+    reservation_offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
+    # courier id -> scheduled jobs that the courier has reserved; follows from jobs
+    reserved: dict[str, dict[str, None]] = field(default_factory=dict)
+    couriers: dict[str, courier_pb.Courier] = field(default_factory=dict)
+    courier_index: dict[str, int] = field(default_factory=dict)
+    # Couriers whose phone has been silent since a pickup (their record has silent_since).
+    silent: dict[str, None] = field(default_factory=dict)
+    columns: CourierColumns = field(default_factory=CourierColumns)
+    # job id -> courier id -> for how long the job is not offered to the courier
+    exclusions: dict[str, dict[str, Exclusion]] = field(default_factory=dict)
+    # (job id, courier id) -> a job that the courier lost because their phone was silent; in order of time
+    interrupted: OrderedDict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=OrderedDict)
+    # zone name -> courier id -> place; in the order of rank
+    zone_queues: dict[str, ZoneQueue] = field(default_factory=dict)
+    # courier id -> zone of the queue that the courier is in; follows from zone_queues
+    queue_zone_of: dict[str, str] = field(default_factory=dict)
+    # client id -> couriers who are never matched with this client
+    blocked: dict[str, set[str]] = field(default_factory=dict)
+    # By call_key, in order of time
+    requests: OrderedDict[bytes, KeptRequest] = field(default_factory=OrderedDict)
+    # pseudonym of an erased person -> (events rewritten, market time); in order of time
+    erasures: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
+    former: FormerNames = field(default_factory=FormerNames)
+    ended: deque[tuple[int, str]] = field(default_factory=deque)
+    ratings_of_couriers: RatingBook = field(default_factory=RatingBook)
+    ratings_of_clients: RatingBook = field(default_factory=RatingBook)
+    # (job id, actor) of ratings given lately -> (stars, market time); in order of time
+    rated: OrderedDict[tuple[str, int], tuple[int, int]] = field(default_factory=OrderedDict)
+    # (start, end) of outages in market time, kept as long as jobs of that time can be rated
+    outages: deque[tuple[int, int]] = field(default_factory=deque)
+    accounts: dict[str, Account] = field(default_factory=dict)
+    # person -> finding of a standing rule that awaits its decision
+    found: dict[str, rating_pb.StandingChange] = field(default_factory=dict)
+    # Open reviews, in the order in which they were opened
+    reviews: dict[str, transparency_pb.Review] = field(default_factory=dict)
+    # review id -> people who are involved in its subject, sorted
+    parties: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    announced: oversight_pb.AnnouncedPolicy | None = None
+    clocks: dict[str, Clock] = field(default_factory=dict)
+    surge: SurgeField = field(default_factory=SurgeField)
+    demand: DemandHistory = field(default_factory=DemandHistory)
+    arrivals: Arrivals = field(default_factory=Arrivals)
+    # courier -> open nudge; courier -> market time of the last nudge, in order of time
+    nudges: dict[str, courier_pb.Nudge] = field(default_factory=dict)
+    last_nudges: dict[str, int] = field(default_factory=dict)
+    # courier -> open advice on where to wait. It is kept apart, so that it delays no nudge about surge.
+    advice: dict[str, courier_pb.Nudge] = field(default_factory=dict)
+    # courier number -> H3 cell of a courier who has gone offline since the last surge tick
+    departed: dict[int, int] = field(default_factory=dict)
+    # Caches of H3 cells, which do not come from the log
+    grid: CellGrid = field(default_factory=CellGrid)
+    cell_cache: CellCache = field(default_factory=CellCache)
+    # (kind, id) of quarantined subjects -> the quarantine, in order of time
+    quarantined: dict[tuple[types_pb.SubjectKind, str], snapshot_pb.QuarantinedSubject] = field(default_factory=dict)
+    # courier id -> admission, in order of first admission
+    admissions: dict[str, courier_pb.Admission] = field(default_factory=dict)
+    # decision id -> adjustment of pay that can still be corrected; in order of time
+    adjustments: OrderedDict[str, snapshot_pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
+    balances: OpenAccounts = field(default_factory=dict)
+    # person -> request for erasure that is not carried out yet
+    postponed_erasures: dict[str, events_pb.ErasurePostponed] = field(default_factory=dict)
+    # zone name -> intake pause, which may have expired
+    pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
+    # In the order in which they were first set
+    profiles: dict[str, people_pb.Profile] = field(default_factory=dict)
+    access: Access = field(default_factory=Access)
+    due: DueEntries = field(default_factory=DueEntries)
+    # Parts of the policy in the form that events need
+    time_zone: ZoneInfo = field(init=False)
+    job_rules: JobRules = field(init=False)
+    client_limits: policy_pb.ClientLimits = field(init=False)
+    score_rules: ScoreRules = field(init=False)
+    standing_rules: tuple[StandingRule, ...] = field(init=False)
+    memory_us: int = field(init=False)
+    max_wait_us: int = field(init=False)
+    batch_window_us: int = field(init=False)
+    # None without surge
+    surge_tick_us: int | None = field(init=False)
+    # Two batch windows: one until the next round begins, and one for its result.
+    least_wait_us: int = field(init=False)
+    # Market time until which no record is old enough to be dropped
+    forget_us: int = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.enforce(self.policy, self.time_zone_rules)
+
+    def renew_travel(self) -> None:
+        """Make the travel model of the policy and the roads. It keeps what the previous one has learned."""
+        roads = self.roads if self.roads_digest or self.policy.travel.HasField("roads") else None
+        before, self.travel = self.travel, travel_model(self.policy, self.time_zone, roads, self.travel)
+        move_learned_hours(before, self.travel, self.time_us)
+
+    def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
+        """Put a policy into force, with the rules of its time zone."""
+        self.policy, self.time_zone_rules = policy, time_zone_rules
+        self.time_zone = time_zone_of(policy, time_zone_rules)
+        self.job_rules = job_rules_of(policy)
+        self.client_limits = client_limits(policy)
+        self.score_rules = score_rules_of(policy.ratings)
+        self.standing_rules = standing_rules_of(policy.standing)
+        self.memory_us, self.max_wait_us = span(policy.jobs.memory), span(policy.jobs.max_wait)
+        self.batch_window_us = span(policy.matching.batch_window)
+        self.surge_tick_us = span(policy.surge.tick) if policy.HasField("surge") else None
+        self.least_wait_us = 2 * self.batch_window_us
+        self.forget_us = 0
+        self.itineraries = {}
+
+    def policy_of(self, job: job_pb.Job) -> policy_pb.Policy:
+        """Return the policy by which a job was priced. Its terms of payment hold until the job ends."""
+        return self.policies_since(job.policy_version)[0] if self.earlier_policies else self.policy
+
+    def rules_of(self, job: job_pb.Job) -> JobRules:
+        """Return the rules of the policy by which a job was priced, with the rates of its client's own tariff."""
+        policy, kind = self.policy_of(job), job.spec.kind
+        rules = self.job_rules if policy is self.policy else job_rules_of(policy)
+        if job.tariff_version and kind in rules.rates and (fare := self.fare_tariff(job)) is not None:
+            return replace(rules, rates={kind: (rates_of(fare, policy.currency_code), rules.rates[kind][1])})
+        return rules
+
+    def client_tariff(self, client_id: str) -> transparency_pb.ClientTariff:
+        """Return the present tariff of a client. It has no fares if those of the policy apply."""
+        versions = self.client_tariffs.get(client_id)
+        return versions[-1] if versions else transparency_pb.ClientTariff(client_id=client_id)
+
+    def fare_tariff(self, job: job_pb.Job) -> policy_pb.Tariff | None:
+        """Return the tariff by which the client pays for a job, or None if the policy has none for its kind."""
+        own = (one for one in self.client_tariffs.get(job.client_id, ()) if one.version == job.tariff_version)
+        return tariff_for(job.spec.kind, next(own, self.policy_of(job)).fares)
+
+    def policies_since(self, version: int) -> list[policy_pb.Policy]:
+        """Return the policy with this version and all later ones, the present one last.
+
+        Policies that were replaced without ``keeps_terms`` are missing.
+        """
+        return [*(policy for policy in self.earlier_policies if policy.version >= version), self.policy]
+
+    def job(self, job_id: str) -> job_pb.Job:
+        """Return a job. Raise NotFound."""
+        found = self.jobs.get(job_id)
+        if found is None:
+            raise NotFound("job", job_id)
+        return found
+
+    def visits(self, job_id: str) -> list[Visit]:
+        """Return the stops of a job that has not ended, as they are expected."""
+        job, known = self.jobs[job_id], self.itineraries.get(job_id)
+        if known is None or known.job is not job:
+            known = self.itineraries[job_id] = Itinerary(job, expected_visits(job, self.job_rules.usual_service_us))
+        return known.visits
+
+    def visit(self, job_id: str, number: int) -> Visit:
+        """Return one stop of a job that has not ended."""
+        return self.visits(job_id)[number]
+
+    def courier(self, courier_id: str) -> courier_pb.Courier:
+        """Return a courier. Raise NotFound."""
+        found = self.couriers.get(courier_id)
+        if found is None:
+            raise NotFound("courier", courier_id)
+        return found
+
+    def last_position(self, courier_id: str, seen: SeenAt | None) -> types_pb.Position:
+        """Return where a courier is: by the phone (``seen``) if that is known, otherwise by the log."""
+        if seen is not None:
+            return types_pb.Position(latitude=seen.latitude, longitude=seen.longitude)
+        return self.columns.last_position(self.courier_index[courier_id])
+
+    def position_delta(self, courier_id: str, seen: SeenAt | None) -> PositionDelta:
+        """Return how the position from a courier's phone differs from the log."""
+        if seen is None:
+            return PositionDelta.none()
+        return PositionDelta.of_one(self.courier_index[courier_id], seen.latitude, seen.longitude)
+
+    def earlier_request(self, request: Request) -> KeptRequest | None:
+        """Return the earlier call that this one repeats, or None.
+
+        Raise RequestReused if the content differs, and WrongState if the caller has been erased since that call.
+        """
+        key = idempotency_key(self.secret, request)
+        if erased_call_key(key.call_key, key.digest) in self.requests:
+            text = "this call was carried out before your data was erased: for a new call, send a new request_id"
+            raise WrongState("REQUEST_ERASED", text)
+        earlier = self.requests.get(key.call_key)
+        if earlier is not None and earlier.request.digest != key.digest:
+            raise RequestReused(request.name[-1])
+        return earlier
+
+    def account(self, person_id: str) -> Account:
+        """Return the account of a person, with a standing that has outlived their erasure. The default is good."""
+        own, holder = self.accounts.get(person_id, GOOD_ACCOUNT), self.standing_holder(person_id)
+        if holder == person_id:
+            return own
+        return replace(self.accounts[holder], conduct=own.conduct, ratings_judged=own.ratings_judged)
+
+    def names_of(self, person_id: str) -> list[str]:
+        """Return the id of a person, and then the pseudonyms whose sanctions and blocks apply to them."""
+        return [person_id, *self.former.of(self.secret, person_id)]
+
+    def standing_holder(self, person_id: str) -> str:
+        """Return the name under which a person's standing is recorded.
+
+        A restriction under any name counts first, then a decision since the last erasure, then a human's before it.
+        """
+        if not self.former.by_key:
+            return person_id
+        accounts = {name: self.accounts.get(name, GOOD_ACCOUNT) for name in self.names_of(person_id)}
+        restricted = [name for name, account in accounts.items() if account.is_restricted]
+        if not restricted and accounts[person_id].change is not None:
+            return person_id
+        return next(iter(restricted or (name for name, one in accounts.items() if one.is_set_by_human)), person_id)
+
+    def blocks_between(self, client_id: str, courier_id: str) -> list[tuple[str, str]]:
+        """Return the blocks between two people, as (client, courier) with the names under which they are recorded."""
+        return [
+            (client, courier)
+            for client in self.names_of(client_id)
+            if client in self.blocked
+            for courier in self.names_of(courier_id)
+            if courier in self.blocked[client]
+        ]
+
+    def blocked_couriers(self, client_id: str) -> list[str]:
+        """Return the couriers who are never matched with a client, sorted, as they were recorded."""
+        if not self.blocked:
+            return []
+        return sorted({courier for name in self.names_of(client_id) for courier in self.blocked.get(name, ())})
+
+    def book_of(self, person_id: str) -> RatingBook:
+        """Return the ratings of couriers if the person was ever online, otherwise the ratings of clients."""
+        return self.ratings_of_couriers if person_id in self.courier_index else self.ratings_of_clients
+
+    def push_due(self, at_us: int, kind: Due, name: str) -> None:
+        """Add a deadline. ``name``: the id of its subject."""
+        self.due.push(at_us, kind, name)
+
+    def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
+        """Return the market time of the next deadline, or None. A deadline whose check fails counts as current."""
+        return self.due.next_us(self._may_be_current, skip)
+
+    def due_by(self, now_us: int, skip: Collection[tuple[int, str]] = (), *, lenient: bool = False) -> list[DueEntry]:
+        """Return the deadlines up to ``now_us``, earliest first.
+
+        ``lenient``: a deadline that cannot be checked counts as current. Otherwise its exception is raised.
+        """
+        return self.due.until(now_us, self._may_be_current if lenient else self.is_current, skip)
+
+    def _may_be_current(self, entry: DueEntry) -> bool:
+        """Return whether a deadline is current. Return True if any failure prevents the check.
+
+        The decision about the deadline then meets the same failure, and the entry is set aside.
+        """
+        try:
+            return self.is_current(entry)
+        except Exception:
+            return True
+
+    def is_current(self, entry: DueEntry) -> bool:
+        """Return whether a deadline still applies to its subject."""
+        at_us, kind, name = entry
+        if kind is Due.OFFER:
+            offer = self.offers.get(name)
+            return offer is not None and micros(offer.expire_time) == at_us
+        if kind is Due.STANDING:
+            return name in self.found
+        if kind is Due.PERIOD:
+            return self.period_end(name) == at_us
+        if kind is Due.POLICY:
+            return self.announced is not None and micros(self.announced.effective_time) == at_us
+        if kind is Due.DOCUMENT:
+            return name in self.admissions and next_notice_us(self.admissions[name]) == at_us
+        if kind is Due.SERIES:
+            return name in self.series.by_id and place_us(self.series.by_id[name], self.policy) == at_us
+        job = self.jobs.get(name)
+        if job is None:
+            return False
+        if kind is Due.RESERVATION:
+            next_us = micros(job.reservation.next_time) if job.reservation.HasField("next_time") else None
+            return job.state == lifecycle.SCHEDULED and next_us == at_us
+        if kind is Due.CHANGE:
+            return job.change.state == ASKED and micros(job.change.expire_time) == at_us
+        if kind is Due.QUEUE:
+            # A job that is reserved, or offered ahead of time, joins the queue only if that fails.
+            is_open = job.reservation.state in (
+                job_pb.RESERVATION_STATE_UNSPECIFIED,
+                job_pb.RESERVATION_STATE_OPEN,
+            )
+            return job.state == lifecycle.SCHEDULED and is_open and self.queue_moment(job) == at_us
+        if kind is Due.QUOTE:
+            return job.state == lifecycle.QUOTED
+        return job.state == lifecycle.QUEUED and self.wait_limit(job) == at_us
+
+    def queue_moment(self, job: job_pb.Job) -> int:
+        """Return when a scheduled job joins the queue, market time in microseconds."""
+        return min(wanted_us(job), ready_us(job)) - self.job_rules.lead_time_us
+
+    def long_wait_us(self, job: job_pb.Job) -> int:
+        """Return when a queued job has waited too long, in market time, counted from its last entry into the queue.
+
+        That is never before a matching round could serve it, nor while its client's windows allow it to wait.
+        """
+        queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules, self.visits(job.job_id))
+        return max(queued_us + self.max_wait_us, max(queued_us, patient_us) + self.least_wait_us)
+
+    def wait_limit(self, job: job_pb.Job) -> int:
+        """Return when a queued job expires, in market time, or NEVER.
+
+        A job expires once nobody can meet its hard windows. A ride also expires when it has waited too long.
+        """
+        last_us = max(micros(job.queue_time), last_chance_us(job, self.visits(job.job_id))) + self.least_wait_us
+        return min(last_us, self.long_wait_us(job) if job.spec.kind == types_pb.JOB_KIND_RIDE else NEVER)
+
+    def push_wait_limit(self, job: job_pb.Job) -> None:
+        """Add the deadline at which a queued job expires, if it has one."""
+        if (at_us := self.wait_limit(job)) != NEVER:
+            self.push_due(at_us, Due.WAIT, job.job_id)
+
+    def period_end(self, courier_id: str) -> int | None:
+        """Return when the courier's open pay period ends, market time in microseconds; None without one."""
+        clock = self.clocks[courier_id]
+        floor = self.policies_since(clock.period_policy)[0].floor
+        if not clock.period_start_us or not floor.HasField("engaged"):
+            return None
+        return clock.period_end_us or pay_period(floor.engaged, clock.period_start_us, UTC)[1]

@@ -1,0 +1,209 @@
+"""What a market keeps for its rounds: open jobs as rows of numbers, and the backoff after refused offers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND, micros, span
+from dispatcher.market.job_model.loads import Amounts, largest_load, load_changes
+from dispatcher.market.job_model.parameters import JobRules
+from dispatcher.market.job_model.promises import limits_us, promise_us, ride_limit_us
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, Visit, expected_visits, has_service, stop_numbers
+from geo.units import Floats
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Rows of open jobs
+
+ANY_VEHICLE = sum(1 << vehicle for vehicle in types_pb.VehicleType.values())
+# Number of vehicle types that a mask can hold.
+VEHICLE_BITS = 63
+_NO_SKILLS: frozenset[str] = frozenset()
+
+# Bounds of times and limits: those of dispatcher.core.times, plus or minus two durations.
+_TIME, _LIMIT = (EARLIEST_US - 2 * LONGEST_US, LATEST_US + 2 * LONGEST_US), (-NEVER, NEVER)
+_MASK, _UINT32 = (0, 2**VEHICLE_BITS - 1), (0, 2**32 - 1)
+# Integer columns of QueuedJob, with their smallest and largest values.
+INTEGER_COLUMNS: dict[str, tuple[int, int]] = {
+    "waiting_since_us": _TIME,
+    "ready_us": _TIME,
+    "promise_us": _LIMIT,
+    "latest_pickup_us": _LIMIT,
+    "ride_limit_us": _LIMIT,
+    "vehicles": _MASK,
+    "persons": _UINT32,
+    "parcels": _UINT32,
+    "weight_g": _UINT32,
+    "barred_vehicles": _MASK,
+    "queue_zone": (-1, 2**31),
+}
+
+
+class QueuedStop(NamedTuple):
+    """A stop of an open job. Times that do not exist are 0 or NEVER.
+
+    ``service_s``: how long it takes, from the arrival until the courier leaves; NaN where the travel model decides.
+    ``load``: what the stop adds to the load of the vehicle.
+    """
+
+    latitude: float
+    longitude: float
+    earliest_us: int
+    latest_us: int
+    due_us: int
+    service_s: float
+    load: Amounts
+
+
+class QueuedJob(NamedTuple):
+    """An open job as a row of numbers. Times and limits that do not exist are NEVER.
+
+    ``latitude``, ``longitude``: the pickup; ``to_latitude``, ``to_longitude``: the drop-off; in degrees.
+    ``waiting_since_us``: start of the job's age. ``ready_us``: earliest pickup. ``ride_limit_us``: longest time
+    between pickup and drop-off. ``vehicles``, ``barred_vehicles``: bit masks of the vehicle types that the job allows,
+    and of those that a zone bars. ``queue_zone``: index of the queue zone of the pickup, or -1.
+    """
+
+    latitude: float
+    longitude: float
+    to_latitude: float
+    to_longitude: float
+    waiting_since_us: int
+    ready_us: int
+    promise_us: int
+    latest_pickup_us: int
+    ride_limit_us: int
+    vehicles: int
+    persons: int
+    parcels: int
+    weight_g: int
+    barred_vehicles: int
+    queue_zone: int
+    skills: frozenset[str]
+    stops: tuple[QueuedStop, ...] = ()
+
+
+def job_row(job: job_pb.Job, rules: JobRules, zones: ZoneSet) -> QueuedJob:
+    """Return the row of a job."""
+    row = _row(job, rules)
+    if not zones.zones:
+        return row
+    start, end = row[:2], row[2:4]
+    row = row._replace(barred_vehicles=zones.barred(*start) | zones.barred(*end), queue_zone=zones.queue_index(*start))
+    return _with_barred_stops(row, zones)
+
+
+def job_rows(jobs: Sequence[job_pb.Job], rules: JobRules, zones: ZoneSet) -> list[QueuedJob]:
+    """Return the rows of many jobs. Faster than ``job_row`` for each, because it looks up all zones together."""
+    return update_zone_columns([_row(job, rules) for job in jobs], zones)
+
+
+def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
+    """Return the rows with new columns for these zones. Other columns stay."""
+    places = np.array([row[:4] for row in rows], np.float64).reshape(-1, 4).T
+    return [
+        row
+        if (row.barred_vehicles, row.queue_zone) == (barred, queue_zone) and not row.stops
+        else _with_barred_stops(row._replace(barred_vehicles=barred, queue_zone=queue_zone), zones)
+        for row, barred, queue_zone in zip(rows, *_zone_columns(places, zones), strict=True)
+    ]
+
+
+def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
+    """Add to the row's barred vehicles those that zones bar from the stops between pickup and drop-off."""
+    barred = row.barred_vehicles
+    for stop in row.stops[1:-1]:
+        barred |= zones.barred(stop.latitude, stop.longitude)
+    return row if barred == row.barred_vehicles else row._replace(barred_vehicles=barred)
+
+
+def _zone_columns(places: Floats, zones: ZoneSet) -> tuple[list[int], list[int]]:
+    """Return the columns that depend on zones. ``places``, shape (4, n): the first four columns of the rows."""
+    barred = zones.barred_of(*places[:2]) | zones.barred_of(*places[2:])
+    return barred.tolist(), zones.queue_of(*places[:2]).tolist()
+
+
+def _row(job: job_pb.Job, rules: JobRules) -> QueuedJob:
+    """Return the row of a job in a market without zones."""
+    spec, visits = job.spec, expected_visits(job, rules.usual_service_us)
+    first, last, load = visits[FIRST], visits[LAST], largest_load(spec)
+    latest_pickup_us, pickup_due_us = limits_us(job, rules, FIRST, first)
+    has_stays = has_service(visits) or first.learned_us or last.learned_us
+    is_plain = not (spec.stops or last.after_us or last.is_hard or pickup_due_us != NEVER or has_stays)
+    return QueuedJob(
+        *first.point,
+        *last.point,
+        waiting_since_us=max(micros(job.place_time), first.after_us - rules.lead_time_us),
+        ready_us=first.after_us,
+        promise_us=promise_us(job),
+        latest_pickup_us=latest_pickup_us,
+        ride_limit_us=ride_limit_us(job, rules),
+        vehicles=vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
+        persons=load.persons,
+        parcels=load.parcels,
+        weight_g=load.weight_grams,
+        barred_vehicles=0,
+        queue_zone=-1,
+        skills=frozenset(spec.skills) if spec.skills else _NO_SKILLS,
+        stops=() if is_plain else _stops(job, rules, visits),
+    )
+
+
+def _stops(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> tuple[QueuedStop, ...]:
+    return tuple(
+        QueuedStop(*visit.point, visit.after_us, *limits_us(job, rules, number, visit), visit.service_s, load)
+        for number, visit, load in zip(stop_numbers(job.spec), visits, load_changes(job), strict=True)
+    )
+
+
+def vehicle_mask(types: Iterable[int]) -> int:
+    """Return a mask with a bit for each vehicle type. Types outside the range of VEHICLE_BITS are ignored."""
+    mask = 0
+    for vehicle in types:
+        if 0 <= vehicle < VEHICLE_BITS:
+            mask |= 1 << vehicle
+    return mask
+
+
+# --- Backoff
+
+# Limits the exponent, so that the power cannot overflow. By then, every wait has reached its maximum.
+MAX_STEPS = 64
+# The shortest wait before a job is offered again to a courier from whom an operator has taken it.
+UNASSIGNED_US = 300 * SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class Exclusion:
+    """A courier who is not offered a job until ``until_us`` (market time).
+
+    ``times``: how often they have declined it, not answered, or given it up.
+    """
+
+    until_us: int
+    times: int
+
+
+def next_exclusion(offers: policy_pb.OfferPolicy, before: Exclusion | None, now_us: int) -> Exclusion:
+    """Return the exclusion after another refusal. ``before``: the exclusion so far, or None."""
+    before = before or Exclusion(0, 0)
+    return Exclusion(max(now_us + wait_us(offers, before.times + 1), before.until_us), before.times + 1)
+
+
+def wait_us(offers: policy_pb.OfferPolicy, times: int) -> int:
+    """Return the wait in microseconds after this many refusals, 1 or more.
+
+    Without ``backoff``, the wait is constant.
+    """
+    first, backoff = span(offers.reoffer_after), offers.backoff
+    if times <= 1 or not offers.HasField("backoff"):
+        return first
+    steps = min(times, MAX_STEPS) - 1
+    grown = max(first * backoff.growth**steps, span(backoff.least) * backoff.growth ** (steps - 1))
+    return round(min(grown, max(span(backoff.most), first), LONGEST_US))

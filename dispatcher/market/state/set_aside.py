@@ -1,0 +1,76 @@
+"""Jobs, couriers and deadlines that the market skips after an error, so that it can serve all others."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cached_property
+
+import numpy as np
+
+from dispatcher.market.state.deadlines import OF_PEOPLE, Due
+from geo.units import Ints
+from gig.v1 import events_pb2 as events_pb
+
+
+@dataclass(frozen=True)
+class SetAside:
+    """Items that cannot be computed: job ids, courier numbers, and deadlines (kind, name).
+
+    ``stale``: numbers of couriers who are left out too, because their last position is too old. They do not count as
+    items.
+    """
+
+    jobs: frozenset[str] = frozenset()
+    couriers: frozenset[int] = frozenset()
+    deadlines: frozenset[tuple[Due, str]] = frozenset()
+    stale: frozenset[int] = frozenset()
+
+    @classmethod
+    def of_round(cls, body: events_pb.RoundSettled) -> SetAside:
+        """Return what a round on the log had left out."""
+        stale = np.cumsum(np.array(body.stale_number_deltas, np.int64)).tolist()
+        return cls(frozenset(body.set_aside_job_ids), frozenset(body.set_aside_numbers), stale=frozenset(stale))
+
+    def __bool__(self) -> bool:
+        return bool(self.jobs or self.couriers or self.deadlines)
+
+    def union(self, *others: SetAside) -> SetAside:
+        """Return these items together with the others."""
+        return SetAside(
+            self.jobs.union(*(other.jobs for other in others)),
+            self.couriers.union(*(other.couriers for other in others)),
+            self.deadlines.union(*(other.deadlines for other in others)),
+        )
+
+    def without(self, other: SetAside) -> SetAside:
+        """Return these items except for the others."""
+        return SetAside(self.jobs - other.jobs, self.couriers - other.couriers, self.deadlines - other.deadlines)
+
+    def split(self) -> list[SetAside]:
+        """Return each item alone, in a fixed order."""
+        return [
+            *(SetAside(jobs=frozenset({job_id})) for job_id in sorted(self.jobs)),
+            *(SetAside(couriers=frozenset({number})) for number in sorted(self.couriers)),
+            *(SetAside(deadlines=frozenset({deadline})) for deadline in sorted(self.deadlines)),
+        ]
+
+    def names_people(self) -> bool:
+        """Return whether an item is a courier, or a deadline of a person."""
+        return bool(self.couriers) or any(kind in OF_PEOPLE for kind, _ in self.deadlines)
+
+    @cached_property
+    def absent(self) -> frozenset[int]:
+        """Return the numbers of all couriers who are left out."""
+        return self.couriers | self.stale
+
+    def present(self, numbers: Ints) -> Ints:
+        """Return the numbers without the couriers who are left out, in the same order."""
+        if not self.absent:
+            return numbers
+        return numbers[~np.isin(numbers, list(self.absent))]
+
+
+NOTHING = SetAside()
+# Receives the likely causes of an error, and the error.
+OnFailure = Callable[[SetAside, Exception], object]

@@ -1,0 +1,130 @@
+"""Decide which position of a courier a client may see.
+
+Exact positions would reveal where couriers live, and where they stop for other clients. So would any distance, price or
+time that is computed from them. Every figure for a client therefore starts from a position of this module.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from math import ceil
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core.commands import SeenAt
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import point_of
+from dispatcher.market.state.couriers import NOWHERE, START_DECIMALS
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.policy.defaults import client_view_rule
+from geo.travel.models import one_great_circle_m
+from geo.units import Point, from_e7, on_grid_e7, to_e7
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import tracking_pb2 as tracking_pb
+from matching.problem import Couriers
+
+# The largest error, in metres, of a position that is rounded to whole degrees.
+DEGREE_ERROR_M = 78_700
+# Clients see a coarse position until the courier is this far from the last stop of another client, in metres.
+LEFT_STOP_M = 200.0
+
+
+class Disclosed(NamedTuple):
+    """A position that a client may know, and its largest error in metres."""
+
+    point: Point
+    error_m: int
+    is_coarse: bool
+
+
+def disclosed(state: MarketState, courier_id: str, job_id: str, here: Point, *, is_next: bool) -> Disclosed:
+    """Return what the client of a job may know of its courier, who is ``here``.
+
+    ``is_next``: whether the courier's next stop belongs to this job. Otherwise the position is coarse, as it is near
+    the courier's home and near the place that they last left for somebody else.
+    """
+    if state.policy.travel.HasField("planar"):  # the plane of a benchmark has no homes
+        return Disclosed(here, 0, is_coarse=False)
+    rule, last = client_view_rule(state.policy), state.clocks[courier_id].position
+    is_own = any(visit.point == last for visit in state.visits(job_id))
+    was_elsewhere = not is_own and one_great_circle_m(*last, *here) < LEFT_STOP_M
+    is_coarse = not is_next or was_elsewhere or is_near_home(state, courier_id, here)
+    decimals = rule.coarse_decimals if is_coarse else rule.decimals
+    return Disclosed(_rounded(to_e7(here[0]), to_e7(here[1]), decimals), _error_m(decimals), is_coarse)
+
+
+def seen_by_client(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> SeenAt | None:
+    """Return the newest position of a job's courier as its client may know it, or None if nobody holds the job."""
+    if job.state not in lifecycle.HELD:
+        return None
+    job_id, courier = job.job_id, state.couriers[job.courier_id]
+    is_next = bool(courier.plan) and courier.plan[0].job_id == job_id
+    here = point_of(state.last_position(courier.courier_id, seen))
+    time_us = state.columns.position_us.item(state.courier_index[courier.courier_id]) if seen is None else seen.time_us
+    return SeenAt(*disclosed(state, courier.courier_id, job_id, here, is_next=is_next).point, time_us)
+
+
+def seen_by_recipient(state: MarketState, job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
+    """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``seen``.
+
+    The job's other stops are other people's doors, so the position is also coarse until the courier has left them.
+    """
+    shown = tracking_pb.TrackedCourier(display_name=seen.display_name, vehicle_type=seen.vehicle_type)
+    open_stops = sum(not record.HasField("end_time") for record in job.stops)
+    if job.state == lifecycle.PICKED_UP:
+        shown.stops_before = seen.stops_before + open_stops
+    if seen.HasField("position"):
+        here, shown.accuracy_metres = point_of(seen.position), seen.accuracy_metres
+        doors = (point_of(stop.place.position) for stop in job.spec.stops)
+        if open_stops or any(one_great_circle_m(*door, *here) < LEFT_STOP_M for door in doors):
+            decimals = client_view_rule(state.policy).coarse_decimals
+            here = _rounded(to_e7(here[0]), to_e7(here[1]), decimals)
+            shown.accuracy_metres = _error_m(decimals)
+        shown.position.latitude, shown.position.longitude = here
+    return shown
+
+
+def seen_by_anyone(state: MarketState, moved: PositionDelta) -> PositionDelta:
+    """Return the coarse positions of all couriers online, for a client whose job none of them has accepted."""
+    if state.policy.travel.HasField("planar"):
+        return moved
+    numbers, decimals = state.columns.online_numbers(), client_view_rule(state.policy).coarse_decimals
+    latitude_e7, longitude_e7 = (
+        on_grid_e7(all_e7[numbers], decimals) for all_e7 in state.columns.positions_with(moved)
+    )
+    return PositionDelta(numbers, latitude_e7, longitude_e7)
+
+
+def coarse_couriers(state: MarketState, couriers: Couriers) -> Couriers:
+    """Return the couriers of a matching problem as any client may know them: also their next places are coarse."""
+    if state.policy.travel.HasField("planar"):
+        return couriers
+    decimals = client_view_rule(state.policy).coarse_decimals
+    names = (place + axis for place in ("", "destination_", "reserved_") for axis in ("latitude", "longitude"))
+    return replace(couriers, **{name: getattr(couriers, name).round(decimals) for name in names})
+
+
+def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
+    """Return whether a courier is near the place where their shift began, or near their destination.
+
+    The distance is measured from that place rounded to START_DECIMALS. Otherwise, the place would be the centre of the
+    circle in which positions are coarse, and clients could find it.
+    """
+    columns, number = state.columns, state.courier_index[courier_id]
+    start = columns.start_latitude_e7.item(number), columns.start_longitude_e7.item(number)
+    destination = columns.home_latitude_e7.item(number), columns.home_longitude_e7.item(number)
+    homes = (_rounded(*home, START_DECIMALS) for home in (start, destination) if home[0] != NOWHERE)
+    reach_m = client_view_rule(state.policy).home_m + _error_m(START_DECIMALS)
+    return start[0] == NOWHERE or any(one_great_circle_m(*home, *here) <= reach_m for home in homes)
+
+
+def _rounded(latitude_e7: int, longitude_e7: int, decimals: int) -> Point:
+    latitude, longitude = on_grid_e7(np.array([latitude_e7, longitude_e7], np.int64), decimals).tolist()
+    return from_e7(latitude), from_e7(longitude)
+
+
+def _error_m(decimals: int) -> int:
+    """Return the largest error of a position that is rounded to decimals of a degree, in metres."""
+    return ceil(DEGREE_ERROR_M * 10.0**-decimals)

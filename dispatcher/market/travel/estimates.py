@@ -1,0 +1,104 @@
+"""Give a job its estimated arrival, and let the market learn from the real one."""
+
+from __future__ import annotations
+
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.promises import promised_us, trip_of, windows_allow_us
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, deadline_us, unreported_ready_us
+from dispatcher.market.state.arrivals import Order
+from dispatcher.market.state.market import MarketState
+from gig.v1 import job_pb2 as job_pb
+
+# The range of an estimate leaves out this share of the arrivals at each end.
+TAIL = 0.1
+
+
+def _order(state: MarketState, job: job_pb.Job, queued_us: int) -> Order:
+    trip = trip_of(job, state.job_rules)
+    if trip.times[FIRST].begun_us < queued_us:
+        trip = trip_of(job, state.job_rules, queued_us)
+    # Waiting for a window is no part of the trip: the courier could as well begin later.
+    direct_us = trip.times[LAST].begun_us
+    return Order(trip.visits[FIRST].point, queued_us, direct_us - trip.ride_us, direct_us)
+
+
+def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+    """Fill in ``arrival`` of a priced job, if the policy promises with a probability."""
+    job.ClearField("arrival")
+    matching = state.policy.matching
+    probability = matching.promise.probability
+    if not probability:
+        return
+    order, arrivals = _order(state, job, max(now_us, state.queue_moment(job))), state.arrivals
+    trip = trip_of(job, state.job_rules)
+    median_us = arrivals.median_us(order, now_us)
+    early_us, late_us, promise_us = (arrivals.quantile_us(order, median_us, p) for p in (TAIL, 1 - TAIL, probability))
+    if deadline_us(job) == NEVER:  # rounds aim at this promise, so it must be possible
+        promise_us = max(promise_us, order.direct_us, windows_allow_us(job, state.job_rules, trip))
+        # No shared trip ends after a promise that rounds keep, so the learned one would shrink until none is shared.
+        if matching.promise.keep and (matching.sharing.under_way or matching.sharing.jobs_per_offer > 1):
+            promise_us = max(promise_us, promised_us(job, state.job_rules, order.ready_us) or 0)
+    job.arrival.probability = probability
+    # No courier gets a job that would arrive after its hard window.
+    first_us, last_us = trip.visits[LAST].after_us, max(trip.visits[LAST].closes_us, order.direct_us)
+    for field, at_us in zip(_times(job), (early_us, median_us, late_us, promise_us), strict=True):
+        set_time(field, -(-min(max(at_us, first_us), last_us) // SECOND) * SECOND)
+
+
+def _times(job: job_pb.Job) -> tuple[Timestamp, ...]:
+    arrival = job.arrival
+    return arrival.early_time, arrival.median_time, arrival.late_time, arrival.promise_time
+
+
+def move_arrival(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> None:
+    """Move the estimate of a changed job by as much as the change moves its direct arrival."""
+    if not job.HasField("arrival"):
+        return
+    rules = state.rules_of(job)
+    before, after = (trip_of(one, rules, unreported_ready_us(one)) for one in (job, changed))
+    if before.times[FIRST].begun_us != after.times[FIRST].begun_us < now_us:
+        after = trip_of(changed, rules, now_us)
+    for field in _times(changed):
+        set_time(field, micros(field) + after.times[LAST].begun_us - before.times[LAST].begun_us)
+    follow_ready_time(state, changed, reported_delay_us(state, job))
+
+
+def reported_delay_us(state: MarketState, job: job_pb.Job) -> int:
+    """Return how much the reported ready time delays the job's direct arrival; negative if the goods are early."""
+    if not job.HasField("ready_time"):
+        return 0
+    rules = state.rules_of(job)
+    return trip_of(job, rules).times[LAST].begun_us - trip_of(job, rules, unreported_ready_us(job)).times[LAST].begun_us
+
+
+def follow_ready_time(state: MarketState, job: job_pb.Job, earlier_delay_us: int) -> None:
+    """Move the median and the range to the job's present ready time. The promise stays.
+
+    ``earlier_delay_us``: the ``reported_delay_us`` that they include so far.
+    """
+    if job.HasField("arrival"):
+        later_us = reported_delay_us(state, job) - earlier_delay_us
+        for field in job.arrival.early_time, job.arrival.median_time, job.arrival.late_time:
+            set_time(field, micros(field) + later_us)
+
+
+def _promised_median_us(state: MarketState, job: job_pb.Job) -> int:
+    """Return the median without reports. The promise rests on it, so the market learns from its errors."""
+    return micros(job.arrival.median_time) - reported_delay_us(state, job)
+
+
+def await_arrival(state: MarketState, job: job_pb.Job) -> None:
+    """Count a job that joins the queue with an estimate, unless it is counted already."""
+    if job.HasField("arrival") and job.job_id not in state.arrivals.open:
+        state.arrivals.begin(job.job_id, _order(state, job, state.time_us), _promised_median_us(state, job))
+
+
+def learn_arrival(state: MarketState, job: job_pb.Job) -> None:
+    """Learn from an ended job, if its courier has completed the trip that was estimated."""
+    if (order := state.arrivals.open.get(job.job_id)) is not None:
+        is_delivered = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+        counts = is_delivered and order.median_us == _promised_median_us(state, job)
+        state.arrivals.end(job.job_id, state.time_us, micros(job.end_time) if counts else None)

@@ -1,0 +1,138 @@
+"""Plans of couriers: the accepted stops that are still to do, with their ETAs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from math import isfinite
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.loads import Amounts, load_changes
+from dispatcher.market.job_model.promises import limits_us, ride_limit_us
+from dispatcher.market.job_model.schedule import driving_us, in_one_visit, schedule
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, is_open, key_of, progress_of, proof_of
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.speeds import pace_of, travel_of
+from geo.units import Floats, Point
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+
+# Columns of the rows of a plan: position in degrees; times in microseconds; indices of the job's pickup and of its
+# previous stop in the plan, or -1; time of the pickup; 1 for a pickup; change of the load; seconds that
+# the stop takes, or NaN where the travel model decides.
+WIDTH = 14
+LATITUDE, LONGITUDE, EARLIEST, LATEST, DUE, RIDE_LIMIT = range(6)
+PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE = range(6, WIDTH)
+
+
+def is_open_stop(job: job_pb.Job, courier_id: str, stop: job_pb.PlanStop) -> bool:
+    """Return whether the courier still has to make this stop."""
+    return job.courier_id == courier_id and job.state in lifecycle.HELD and is_open(job, key_of(stop).number)
+
+
+def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Iterable[job_pb.PlanStop]) -> None:
+    """Replace the plan by these stops, without those that are done."""
+    del courier.plan[:]
+    courier.plan.extend(stops)
+    drop_done_stops(state, courier)
+
+
+def drop_done_stops(state: MarketState, courier: courier_pb.Courier) -> None:
+    """Remove stops from the plan that are done, or whose job the courier no longer holds."""
+    jobs, courier_id, plan = state.jobs, courier.courier_id, courier.plan
+    for place in range(len(plan) - 1, -1, -1):
+        stop = plan[place]
+        job = jobs.get(stop.job_id)
+        if job is None or not is_open_stop(job, courier_id, stop):
+            del plan[place]
+
+
+def optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
+    """Return how many stops at the start of a plan the courier may have passed without a report.
+
+    Apps need not report the stops between pickup and drop-off that need no proof.
+    """
+    for place, (job_id, number) in enumerate(map(key_of, plan)):
+        if number in (FIRST, LAST) or proof_of(state.jobs[job_id].spec, number):
+            return place
+    return 0
+
+
+def route_metres(state: MarketState, courier_id: str, start: Point, end: Point) -> int:
+    """Return the length of a courier's route between two places, or 0 if there is no route."""
+    if start == end:
+        return 0
+    metres, _ = travel_of(state, courier_id).leg(*start, *end, state.time_us / SECOND)
+    return round(metres) if isfinite(metres) else 0
+
+
+def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
+    """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
+    plan = courier.plan[:]  # a slice is faster to go through
+    stops = [key_of(stop) for stop in plan]
+    visits = [state.visit(*stop) for stop in stops]
+    if state.job_rules.one_pickup:
+        visits = in_one_visit(visits, [stop.number for stop in stops])
+    travel, pace = travel_of(state, courier.courier_id), pace_of(state, courier.courier_id, leaves_us)
+    legs_us = driving_us(travel, here, visits, leaves_us, pace)
+    for stop, times in zip(plan, schedule(visits, legs_us, leaves_us), strict=True):
+        set_time(stop.expected_time, times.begun_us)
+
+
+def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
+    """Return when the courier is expected to leave a stop of their plan, in market time."""
+    return micros(stop.expected_time) + state.visit(*key_of(stop)).stay_us
+
+
+def overdue_stop(state: MarketState, courier: courier_pb.Courier, by_us: int) -> job_pb.PlanStop | None:
+    """Return the next stop that needs a report, if the courier should have left it by ``by_us`` (market time)."""
+    # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
+    if not (plan := courier.plan) or (stop := plan[0]).expected_time.seconds > by_us // SECOND:
+        return None
+    if not progress_of(state.jobs[stop.job_id])[key_of(stop).number].arrived_us:
+        stop = plan[optional_stops(state, plan)]
+    return stop if left_us(state, stop) <= by_us else None
+
+
+def rows_of(state: MarketState, number: int) -> Floats:
+    """Return the plan of a courier as numbers, shape (stops, WIDTH), in the columns above. Cached until it changes."""
+    cached = state.columns.plans
+    if number not in cached:
+        cached[number] = _rows(state, state.couriers[state.columns.ids[number]])
+    return cached[number]
+
+
+def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
+    rows = np.zeros((len(courier.plan), WIDTH))
+    pickup_places: dict[str, int] = {}
+    previous_places: dict[str, int] = {}
+    loads: dict[str, list[Amounts]] = {}
+    rules = state.job_rules
+    for place, (job_id, number) in enumerate(map(key_of, courier.plan)):
+        job, visit = state.jobs[job_id], state.visit(job_id, number)
+        if job_id not in loads:
+            loads[job_id] = load_changes(job)
+        if number == FIRST:
+            pickup_places[job_id] = place
+        rows[place] = (
+            *visit.point,
+            visit.after_us,
+            *(np.inf if limit_us == NEVER else limit_us for limit_us in limits_us(job, rules, number, visit)),
+            ride_limit_us(job, rules) if number == LAST else np.inf,
+            pickup_places.get(job_id, -1) if number == LAST else -1,
+            previous_places.get(job_id, -1),
+            micros(job.pickup_time) if job.state == lifecycle.PICKED_UP else 0,
+            number == FIRST,
+            *loads[job_id][number],
+            visit.service_s,
+        )
+        previous_places[job_id] = place
+    return rows
+
+
+def end_of(state: MarketState, courier: courier_pb.Courier) -> tuple[Point, int]:
+    """Return where and when (market time) a plan ends. The plan must not be empty."""
+    last = courier.plan[-1]
+    return state.visit(*key_of(last)).point, left_us(state, last)

@@ -1,0 +1,132 @@
+"""Measure the trip of a job: its distance and duration over all stops."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from math import ceil
+from typing import NamedTuple
+
+from dispatcher.core import money
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.formatting import exact_duration_text
+from dispatcher.core.times import SECOND
+from dispatcher.market.job_model.promises import trip_of
+from dispatcher.market.job_model.schedule import Trip, paced_us
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    LAST,
+    Leg,
+    field_of,
+    has_service,
+    legs_of,
+    progress_of,
+    set_legs,
+    stop_numbers,
+    stops_passed,
+    visits_of,
+)
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.roads import MeasuredLeg, measured_leg, priced_profile
+from dispatcher.money.prices import Served
+from dispatcher.money.tariffs import MOST
+from geo.units import Point
+from gig.v1 import job_pb2 as job_pb
+
+# The longest trip that can be priced: metres, and seconds. It bounds all amounts of money.
+LONGEST_TRIP = 10**9
+_LAST_POSITION = field_of(LAST, "place.position")
+
+
+class Driven(NamedTuple):
+    """Where the courier of a picked-up job is, and how far they have come since the last stop that they reached."""
+
+    here: Point
+    leg: Leg
+
+
+def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Driven | None = None) -> None:
+    """Fill in the legs of a job and the duration of its trip, which includes all time that the client has ordered.
+
+    ``leaves_us``: when the trip begins or goes on (market time). ``driven``: the courier's progress, if the job is
+    picked up. Legs to stops that the courier has reached do not change. Raises InvalidField if the travel model has no
+    route, or only one beyond LONGEST_TRIP or the policy's limit.
+    """
+    visits = visits_of(job, state.job_rules.usual_service_us)
+    legs = [Leg(0, 0)] if driven is None else legs_of(job)[: stops_passed(job)]
+    start, done = driven or Driven(visits[FIRST].point, Leg(0, 0))
+    profile = priced_profile(state.roads, job.spec)
+    for number in stop_numbers(job.spec)[len(legs) :]:
+        measured = measured_leg(state, start, visits[number].point, profile, leaves_us)
+        left, job.trip_source = _rounded(measured, number), max(job.trip_source, measured.source)
+        legs.append(Leg(done.metres + left.metres, done.seconds + left.seconds))
+        start, done = visits[number].point, Leg(0, 0)
+    trip = Trip.of(visits, paced_us(legs), leaves_us if driven is None else _begun_us(state, job))
+    set_legs(job, legs, -(-trip.duration_us // SECOND) - sum(leg.seconds for leg in legs))
+    check_length(state, job, trip)
+
+
+def _begun_us(state: MarketState, job: job_pb.Job) -> int:
+    """Return when the first stop of a picked-up job began, if it took as long as ordered."""
+    first = visits_of(job, state.job_rules.usual_service_us)[FIRST]
+    return max(progress_of(job)[FIRST].ended_us - (first.service_us or 0), first.after_us)
+
+
+def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now_us: int, *, passed: int = 0) -> Driven:
+    """Return how far the courier of a picked-up job has come since the last stop that they reached.
+
+    The result is the planned leg minus the remaining distance and time. It includes detours to destinations of earlier
+    changes. ``passed``: how many stops count as reached, if not all that the courier has reached.
+    """
+    visits = visits_of(job, state.job_rules.usual_service_us)
+    before, number = list(pairwise(stop_numbers(job.spec)))[(passed or stops_passed(job)) - 1]
+    planned = legs_of(job)[number]
+    stop = progress_of(job)[before]
+    is_skipped = stop.failed and not stop.arrived_us  # the courier may never have been there
+    profile, least = priced_profile(state.roads, job.spec), Leg(0, 0)
+    if not is_skipped:
+        least = _rounded(measured_leg(state, visits[before].point, here, profile, now_us), number)
+    left = _rounded(measured_leg(state, here, visits[number].point, profile, now_us), number)
+    metres, seconds = planned.metres - left.metres, planned.seconds - left.seconds
+    return Driven(here, Leg(max(metres, least.metres), max(seconds, least.seconds)))
+
+
+def served_part(state: MarketState, job: job_pb.Job) -> Served:
+    """Return the planned route up to the last stop that the courier has served, with the time at the served stops."""
+    served = [number for number, stop in enumerate(progress_of(job)) if stop.ended_us and not stop.failed]
+    served = [number for number in served if number == FIRST or not job.stops[number - 1].HasField("handover_time")]
+    legs, times = legs_of(job)[: max(served, default=0) + 1], trip_of(job, state.job_rules, _begun_us(state, job)).times
+    at_stops_s = sum(times[number].left_us - times[number].reached_us for number in served) // SECOND
+    return Served(sum(leg.metres for leg in legs), sum(leg.seconds for leg in legs) + at_stops_s, len(served[1:]))
+
+
+def check_price(highest: int, currency_code: str) -> None:
+    """Raise InvalidField if a trip is so long that the higher of its fare and pay (minor units) exceeds MOST."""
+    if highest > MOST:
+        text = f"is too far away: the trip would cost more than {money.text(MOST, currency_code)}"
+        raise InvalidField(_LAST_POSITION, text, "TOO_DEAR")
+
+
+def _rounded(leg: MeasuredLeg, number: int) -> Leg:
+    """Return the leg to the stop with this number, or a part of it, in whole numbers.
+
+    Metres are rounded to the nearest integer. Seconds are rounded up, so that a promise of exactly this duration can be
+    kept; rounding to microseconds first removes errors of floating-point numbers.
+    """
+    metres, seconds, _ = leg
+    if not (0 <= metres <= LONGEST_TRIP and 0 <= seconds <= LONGEST_TRIP):
+        raise InvalidField(field_of(number, "place.position"), "cannot be reached from the stop before it", "NO_WAY")
+    return Leg(round(metres), ceil(round(seconds, 6)))
+
+
+def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
+    """Raise InvalidField for a trip that is too long: for its longest service time, if driving alone is not."""
+    seconds, longest_s = (trip.duration_us - trip.waits_us) // SECOND, state.job_rules.longest_trip_s
+    if seconds <= longest_s:
+        return
+    limit = f"This market serves trips of at most {exact_duration_text(longest_s)} (jobs.longest_trip of its policy)"
+    if has_service(trip.visits) and sum(leg.seconds for leg in legs_of(job)) <= longest_s:
+        number = max(stop_numbers(job.spec), key=lambda number: trip.visits[number].service_us or 0)
+        text = f"is too long: with all stops, the trip takes {seconds / 3600:.1f} h. {limit}"
+        raise InvalidField(field_of(number, "service_time"), text, "TRIP_TOO_LONG")
+    text = f"is too far away: {job.trip_distance_metres / 1000:.0f} km and {seconds / 3600:.1f} h from the pickup"
+    raise InvalidField(_LAST_POSITION, f"{text}. {limit}", "TRIP_TOO_LONG")

@@ -1,0 +1,390 @@
+"""Read an export of gig-dispatch like the archive of any platform.
+
+The code that measures a market also measures the courier's work log. The same log gives the periods, trips,
+payments and offers that the archives of other platforms have.
+"""
+
+from __future__ import annotations
+
+import heapq
+import io
+import json
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from math import isfinite, nan
+from typing import IO, Any, TypeVar
+
+from google.protobuf.json_format import ParseDict, ParseError
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.money import is_currency
+from dispatcher.core.times import HOUR_US, SECOND, micros, occurred_us, timestamp
+from dispatcher.market.job_model.loads import part_of_courier
+from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
+from dispatcher.measures.measures import Measures
+from dispatcher.measures.records.couriers import WAITING, CourierRecord
+from dispatcher.measures.records.jobs import PAY_LINES, LiveJob
+from dispatcher.measures.records.records import Records
+from geo.units import E7
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from services.analysis.archives.reading.clock import is_zone
+from services.analysis.archives.reading.files import EXPORT_FILES, MB, ArchiveError
+from services.analysis.archives.records import (
+    Category,
+    FileRead,
+    OfferCounts,
+    Outcome,
+    Payment,
+    Period,
+    Position,
+    Restriction,
+    State,
+    Trip,
+    WorkRecords,
+)
+
+T = TypeVar("T")
+
+# --- Measures
+
+# The courier's number on the log, and their id in the result.
+NUMBER, ANONYMOUS = 1, "worker"
+# The computation takes time for each hour online, so limit the span that a damaged timestamp can cause.
+MAX_SPAN_US = 20 * 365 * 86_400 * SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class Location:
+    """A position in 1e-7 degrees. ``from_dropoff_metres``: only for the first position after a drop-off."""
+
+    sequence: int
+    time_us: int
+    position_e7: tuple[int, int]
+    from_dropoff_metres: float
+
+
+class Replay:
+    """Call ``apply`` and ``move`` in the order of the log. ``jobs``: the courier's jobs as they ended, by id."""
+
+    def __init__(self, jobs: Mapping[str, job_pb.Job]) -> None:
+        self.jobs, self.records, self.courier_id = jobs, Records(), ""
+        self._measures = Measures({"records": self.records})
+        self._position_e7, self._after_dropoff, self._first_us = (0, 0), False, 0
+
+    @property
+    def courier(self) -> CourierRecord | None:
+        """The courier's record; None before the first shift, and after five weeks without one."""
+        return self.records.couriers.get(self.courier_id)
+
+    def apply(self, event: events_pb.Event) -> None:
+        """Count an event of the work log. Raise ValueError or LookupError if it does not follow from earlier ones."""
+        self._check(micros(event.time))
+        self._complete(event)
+        if (kind := event.WhichOneof("body")) and hasattr(body := getattr(event, kind), "postings"):
+            _add_fare(body.postings)
+        self._measures.apply(event)
+        courier = self.courier
+        is_free = courier is not None and courier.phase == WAITING and self.courier_id in self.records.online
+        self._after_dropoff = is_free and (self._after_dropoff or event.HasField("job_completed"))
+
+    def move(self, location: Location) -> None:
+        """Count the distance to a position. The first position of a shift is already part of its event."""
+        if location.sequence == self.records.sequence:
+            return
+        self._check(location.time_us)
+        event = events_pb.Event(sequence=location.sequence, time=timestamp(location.time_us))
+        moved = event.round_settled
+        moved.moved_number_deltas.append(NUMBER)
+        moved.moved_latitude_e7_deltas.append(location.position_e7[0] - self._position_e7[0])
+        moved.moved_longitude_e7_deltas.append(location.position_e7[1] - self._position_e7[1])
+        self._measures.apply(event)
+        if self._after_dropoff:
+            if not isfinite(location.from_dropoff_metres):
+                raise ValueError("the distance is not a number")
+            self.records.couriers[self.courier_id].metres += location.from_dropoff_metres
+        self._position_e7, self._after_dropoff = location.position_e7, False
+
+    def bring_to(self, time_us: int) -> None:
+        """Count the running time up to a moment, or up to the last event if that is later."""
+        time_us = max(time_us, self.records.now_us)
+        self._check(time_us)
+        self._measures.bring_to(time_us)
+
+    def finish(self) -> Records:
+        """Return what the courier's measures need, without ids and positions."""
+        self.bring_to(self.records.now_us)
+        couriers = {} if self.courier is None else {ANONYMOUS: replace(self.courier, jobs={}, lead="")}
+        return Records(
+            now_us=self.records.now_us, policy=self.records.policy, couriers=couriers, money=self.records.money
+        )
+
+    def _check(self, time_us: int) -> None:
+        self._first_us = self._first_us or time_us
+        if not 0 < time_us <= self._first_us + MAX_SPAN_US or time_us < self._first_us:
+            raise ValueError("the time is out of range")
+
+    def _complete(self, event: events_pb.Event) -> None:
+        """Add what the market knows from events that are not about the courier."""
+        live = self.records.jobs
+        match event.WhichOneof("body"):
+            case "policy_set" if not is_currency(event.policy_set.policy.currency_code):
+                raise ValueError("the currency is unknown")
+            case "policy_set" if (zone := event.policy_set.policy.time_zone) and not is_zone(zone):
+                raise ValueError("the time zone is unknown")
+            case "courier_online":
+                online = event.courier_online
+                online.courier_number, self.courier_id = NUMBER, online.courier_id
+                self._position_e7 = online.latitude_e7, online.longitude_e7
+            case "offer_made":
+                for offered in event.offer_made.offer.jobs:
+                    # The distance from an unknown drop-off counts as 0. ``move`` adds it from the export.
+                    live.setdefault(offered.job_id, LiveJob(offered.kind, "queued", dropoff=(nan, nan)))
+            case "job_completed":
+                job_id = event.job_completed.job_id
+                live[job_id].metres = part_of_courier(self.jobs[job_id]).trip_distance_metres
+            case "job_cancelled":  # a reservation can be paid without an offer
+                live.setdefault(event.job_cancelled.job_id, LiveJob(types_pb.JOB_KIND_RIDE, "scheduled"))
+
+
+def _add_fare(postings: types_pb.Postings) -> None:
+    """Add the client's leg, which the export leaves out. Without tax, it balances the pay and the commission."""
+    fare = sum(leg.minor_units for leg in postings.legs if leg.line != types_pb.PRICE_LINE_KIND_TIP)
+    postings.legs.add(account=types_pb.ACCOUNT_CLIENT, minor_units=-fare)
+
+
+# --- Records
+
+PLATFORM = "gig-dispatch"
+# The state for each courier phase of the measures, indexed by phase.
+STATES = (State.WAITING, State.EN_ROUTE, State.EN_ROUTE, State.ON_JOB)
+# Other pay lines are fares. Expenses are paid back like tolls.
+CATEGORIES = {
+    types_pb.PRICE_LINE_KIND_WAITING: Category.WAITING,
+    types_pb.PRICE_LINE_KIND_TIP: Category.TIPS,
+    types_pb.PRICE_LINE_KIND_EXPENSE: Category.TOLLS,
+    types_pb.PRICE_LINE_KIND_TOP_UP: Category.OTHER,
+    types_pb.PRICE_LINE_KIND_ADJUSTMENT: Category.OTHER,
+}
+ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED, courier_pb.OFFER_OUTCOME_TIMED_OUT)
+RECEIVED = -1
+# Only a human can lock a courier out, so a restriction has no rule of its own.
+LOCKOUT = "account_restricted"
+
+
+class History:
+    """Call ``add`` with each event after the replay has counted it, then ``finish``."""
+
+    def __init__(self, replay: Replay, position_decimals: int) -> None:
+        self._replay, self._decimals = replay, position_decimals
+        self._records = WorkRecords(PLATFORM)
+        self._state, self._since_us = State.OFFLINE, 0
+        self._open: dict[str, Trip] = {}
+        self._offers: defaultdict[int, Counter[int]] = defaultdict(Counter)
+        self._lockouts = Lockouts()
+
+    def add(self, event: events_pb.Event) -> None:
+        """Update the records with an event."""
+        kind, now_us, courier = event.WhichOneof("body"), self._replay.records.now_us, self._replay.courier
+        if kind is None:
+            return
+        body = getattr(event, kind)
+        at_us = occurred_us(body, now_us) if hasattr(body, "occurred") else now_us
+        if courier is not None:
+            online = self._replay.courier_id in self._replay.records.online
+            if online:
+                self._enter(STATES[courier.phase], courier.moved_us)
+            else:
+                self._enter(State.OFFLINE, max(at_us, courier.moved_us))
+            if kind == "period_settled":  # the top-up is for the work before it
+                at_us = courier.moved_us
+        self._add_step(kind, body, at_us)
+        if hasattr(body, "postings"):
+            self._add_payments(body.postings, at_us)
+
+    def finish(self) -> WorkRecords:
+        """Return the records up to the time of the replay. Jobs in progress are not trips yet."""
+        records = self._records
+        self._enter(State.OFFLINE, self._replay.records.now_us)
+        records.currency = self._replay.records.policy.currency
+        records.time_zone = self._replay.records.policy.time_zone
+        records.time_zone_known = records.time_zone != "UTC"  # a market without a time zone can be anywhere
+        records.trips.sort(key=lambda trip: trip.accept_us or 0)
+        records.payments.sort(key=lambda payment: payment.time_us)
+        for hour, counts in sorted(self._offers.items()):
+            accepted, rejected, expired = (counts[answer] for answer in ANSWERS)
+            window = hour * HOUR_US, (hour + 1) * HOUR_US
+            records.offers.append(OfferCounts(*window, counts[RECEIVED], accepted, rejected, expired))
+        self._update_lockout()
+        return records
+
+    def _add_payments(self, postings: types_pb.Postings, at_us: int) -> None:
+        """Add the pay. As on other platforms, the fares include the commission, and a line deducts it again."""
+        payments = self._records.payments
+        for leg in postings.legs:
+            if leg.account == types_pb.ACCOUNT_COURIER:
+                category = CATEGORIES.get(leg.line, Category.FARES)
+                payments.append(Payment(at_us, category, leg.minor_units, PAY_LINES[leg.line]))
+        if kept := sum(leg.minor_units for leg in postings.legs if leg.account == types_pb.ACCOUNT_PLATFORM):
+            payments += Payment(at_us, Category.FARES, kept), Payment(at_us, Category.COMMISSION, -kept)
+
+    def _change_standing(self, body: events_pb.StandingChanged, at_us: int) -> None:
+        was_locked_out = bool(self._lockouts.since_us)
+        self._update_lockout()
+        self._lockouts.change(body, self._replay.records)
+        if self._lockouts.since_us and not was_locked_out:
+            self._records.restrictions.append(Restriction(at_us, LOCKOUT, 0))
+
+    def _update_lockout(self) -> None:
+        """Give the present lockout the duration that the market's measure counts for it up to now."""
+        if self._lockouts.since_us:
+            duration_us = self._lockouts.total_us(self._replay.records.now_us) - self._lockouts.ended_us
+            self._records.restrictions[-1] = replace(self._records.restrictions[-1], duration_us=duration_us)
+
+    def _enter(self, state: State, at_us: int) -> None:
+        if state is self._state:
+            return
+        if 0 < self._since_us < at_us:
+            self._records.periods.append(Period(self._state, self._since_us, at_us))
+        self._state, self._since_us = state, max(at_us, self._since_us)
+
+    def _add_step(self, kind: str, body: Any, at_us: int) -> None:
+        match kind:
+            case "offer_made":
+                self._offers[at_us // HOUR_US][RECEIVED] += 1
+            case "offer_answered":
+                self._offers[at_us // HOUR_US][body.outcome] += 1
+                for job_id in body.job_ids if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else ():
+                    job = self._replay.records.jobs[job_id]
+                    is_delivery = job.kind == types_pb.JOB_KIND_DELIVERY
+                    trip = Trip(Outcome.OTHER, is_delivery, job.offered_us, at_us, to_pickup_metres=job.pickup_metres)
+                    self._open[job_id] = replace(trip, pickup_us=at_us) if job.picked_up_us else trip
+            case "courier_arrived":
+                self._open[body.job_id] = replace(self._open[body.job_id], arrive_us=at_us)
+            case "job_picked_up":
+                self._open[body.job_id] = replace(self._open[body.job_id], pickup_us=at_us)
+            case "job_completed":
+                self._complete(body.job_id, at_us)
+            case "job_cancelled":
+                self._end(body.job_id, Outcome.CANCELLED_BY_RIDER if body.by == job_pb.ACTOR_CLIENT else Outcome.OTHER)
+            case "job_released":
+                self._end(body.job_id, Outcome.CANCELLED_BY_WORKER)
+            case "job_failed" | "job_handed_over":
+                self._end(body.job_id, Outcome.OTHER)
+            case "standing_changed":
+                self._change_standing(body, at_us)
+
+    def _complete(self, job_id: str, at_us: int) -> None:
+        job = part_of_courier(self._replay.jobs[job_id])
+        trip = replace(
+            self._open.pop(job_id),
+            outcome=Outcome.COMPLETED,
+            dropoff_us=at_us,
+            metres=job.trip_distance_metres,
+            pickup=self._position(job.spec.pickup.position),
+            dropoff=self._position(job.spec.dropoff.position),
+        )
+        self._records.trips.append(trip)
+
+    def _end(self, job_id: str, outcome: Outcome) -> None:
+        """End a job early. How far the courier drove for it is only known if they reached the pickup."""
+        if (trip := self._open.pop(job_id, None)) is not None:
+            driven = None if trip.arrive_us is None else trip.to_pickup_metres
+            self._records.trips.append(replace(trip, outcome=outcome, to_pickup_metres=driven))
+
+    def _position(self, position: types_pb.Position) -> Position | None:
+        if self._replay.records.policy.planar:
+            return None
+        return round(position.latitude, self._decimals), round(position.longitude, self._decimals)
+
+
+# --- Files
+
+PROFILE, JOBS, LOCATIONS, WORK_LOG = EXPORT_FILES
+LAYOUT = "gig-dispatch-export"
+MAX_BYTES = 256 * MB
+# The errors that a hand-edited line can raise when it is parsed or counted.
+_READ_ERRORS = (ParseError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
+
+# The content of the files of one export, by name.
+Export = dict[str, bytes]
+
+
+@dataclass(slots=True)
+class Exports:
+    """The exports in an archive. A repeated file name begins the next export."""
+
+    _found: list[Export] = field(default_factory=list)
+    _bytes_left: int = MAX_BYTES
+
+    def add(self, name: str, stream: IO[bytes]) -> None:
+        """Keep a file whose name is one of ``EXPORT_FILES``."""
+        if not self._found or name in self._found[-1]:
+            self._found.append({})
+        self._found[-1][name] = content = stream.read(self._bytes_left + 1)
+        self._bytes_left -= len(content)
+        if self._bytes_left < 0:
+            raise ArchiveError(f"{name}: the export has more than {MAX_BYTES // MB} MB")
+
+    def records(self, name: str, position_decimals: int) -> list[WorkRecords]:
+        """Return the records of each export with a work log. ``name`` stands for the archive in messages."""
+        # Drop duplicates, because people keep a ZIP file next to its unpacked content.
+        distinct = {tuple(export.items()): export for export in self._found if WORK_LOG in export}
+        try:
+            return [_records(export, position_decimals) for export in distinct.values()]
+        except ArchiveError as error:
+            raise ArchiveError(f"{name}: {error}") from error
+
+
+def _records(export: Export, position_decimals: int) -> WorkRecords:
+    for name in EXPORT_FILES:
+        if name not in export:
+            raise ArchiveError(f"the export lacks {name}. Give the whole archive.")
+    jobs = {job.job_id: job for job in _lines(export, JOBS, lambda row: _parsed(row, job_pb.Job()))}
+    replay = Replay(jobs)
+    history = History(replay, position_decimals)
+    events = _lines(export, WORK_LOG, lambda row: _parsed(row, events_pb.Event()))
+    for fact in heapq.merge(events, _lines(export, LOCATIONS, _location), key=lambda fact: fact.sequence):
+        try:
+            if isinstance(fact, Location):
+                replay.move(fact)
+            else:
+                replay.apply(fact)
+                history.add(fact)
+        except _READ_ERRORS as error:
+            name = LOCATIONS if isinstance(fact, Location) else WORK_LOG
+            raise ArchiveError(f"{name}: sequence {fact.sequence} does not follow from the lines before it") from error
+    if not replay.courier_id:
+        raise ArchiveError("the export has no shifts. Only the export of a courier has measures.")
+    for _ in _lines(export, PROFILE, lambda row: replay.bring_to(_time_us(row["measures_time"]))):
+        pass
+    records = history.finish()
+    records.market_records = replay.finish()
+    records.files = [FileRead(name, (), export[name].count(b"\n"), LAYOUT) for name in EXPORT_FILES]
+    return records
+
+
+def _lines(export: Export, name: str, convert: Callable[[Any], T]) -> Iterator[T]:
+    for number, line in enumerate(io.BytesIO(export[name]), start=1):
+        try:
+            yield convert(json.loads(line))
+        except _READ_ERRORS as error:
+            raise ArchiveError(f"{name}: line {number} does not fit schema.json. Export the data again.") from error
+
+
+def _parsed(row: Any, message: Any) -> Any:
+    return ParseDict(row, message, ignore_unknown_fields=True)
+
+
+def _location(row: dict[str, Any]) -> Location:
+    position = round(float(row["latitude"]) * E7), round(float(row["longitude"]) * E7)
+    return Location(int(row["sequence"]), _time_us(row["time"]), position, float(row.get("from_dropoff_metres", 0)))
+
+
+def _time_us(text: str) -> int:
+    time = Timestamp()
+    time.FromJsonString(text)
+    return micros(time)

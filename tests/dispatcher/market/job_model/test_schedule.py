@@ -1,0 +1,279 @@
+"""One schedule says when each stop is reached, begun and left. Ordered time counts the same wherever it lies."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.log.verification import violations
+from dispatcher.market import queries
+from dispatcher.market.job_model.stops import FIRST, LAST, field_of, stops_of, with_stops
+from dispatcher.market.rounds.waits import UnreachableJobs
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2, snapshot_pb2, types_pb2
+from gig.v1.job_service_pb2 import Dropoff
+from tests.support.kit import HERE, START, Bench, north, spec, stop
+from tests.support.market.changes import accept, answer, dropoff, quote
+
+HOUR = 3600 * SECOND
+DELIVERY = types_pb2.JOB_KIND_DELIVERY
+LEARNED = """extends = "plain"
+travel.learned = { resolution = 8, prior_trips = 1.0, straight_line = { circuity = 1.2, speeds_mps = [5.5] } }"""
+EVERY_STOP = pytest.mark.parametrize("number", [FIRST, 1, LAST])
+ARRIVAL = {FIRST: ("ARRIVED", 0), 1: ("ARRIVED", 1), LAST: ("ARRIVED_AT_DROPOFF", 0)}
+END = {FIRST: ("PICKED_UP", 0), 1: ("COMPLETED", 1), LAST: ("COMPLETED", 0)}
+
+
+def order(number: int = FIRST, *, between: bool = True, **ordered: object) -> job_pb2.JobSpec:
+    """Return a delivery over 3 km, with these fields at one of its stops."""
+    plain = spec(HERE, north(3000), kind=DELIVERY, stops=[stop(north(1500))] if between else [])
+    stops = stops_of(plain)
+    stops[number].MergeFrom(job_pb2.Stop(**ordered))
+    return with_stops(plain, stops)
+
+
+def place(bench: Bench, job: job_pb2.JobSpec, job_id: str = "job") -> job_pb2.Job:
+    fields = {field.name: value for field, value in job.ListFields()}
+    ends = {
+        name: (at.position.latitude, at.position.longitude)
+        for name in ("pickup", "dropoff")
+        if (at := fields.pop(name))
+    }
+    return bench.place(job_id, **ends, **fields)
+
+
+def accepted(job: job_pb2.JobSpec, preset: str = "plain") -> Bench:
+    bench = Bench(policy.load(preset))
+    bench.online()
+    place(bench, job)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    return bench
+
+
+def serve(bench: Bench, stays_s: dict[int, float]) -> job_pb2.Job:
+    """Report the arrival at each stop and its end, after the seconds that the courier stays there."""
+    for number in (FIRST, 1, LAST):
+        bench.progress(ARRIVAL[number][0], stop=ARRIVAL[number][1])
+        bench.wait(stays_s.get(number, 0))
+        bench.progress(END[number][0], stop=END[number][1])
+        bench.wait(330)
+    assert check_ledger(bench.log)[1] == []
+    return bench.job()
+
+
+def waiting_of(price: types_pb2.Price) -> int:
+    return sum(line.minor_units for line in price.lines if line.kind == types_pb2.PRICE_LINE_KIND_WAITING)
+
+
+@EVERY_STOP
+def test_an_ordered_hour_is_priced_offered_and_paid_at_any_stop(number: int) -> None:
+    plain, bench = accepted(order()).job(), accepted(order(number, service_time=duration(HOUR)))
+    (offered,) = next(event.offer_made.offer.jobs for event in bench.log if event.HasField("offer_made"))
+    assert (span(offered.stop_duration), span(offered.trip_duration)) == (HOUR, span(plain.trip_duration) + HOUR)
+    job = serve(bench, {number: 3600})
+    assert job.money.fare_minor_units == plain.fare.total.minor_units + 60 * 20
+    assert job.money.pay_minor_units == plain.pay.total.minor_units + 60 * 16 == offered.pay.total.minor_units
+
+
+@pytest.mark.parametrize("number", [1, LAST])
+def test_the_wait_for_a_window_is_priced_once(number: int) -> None:
+    bench = accepted(order(number, after=timestamp(START + 14 * HOUR)))
+    assert 14 * HOUR <= span(bench.job().trip_duration) < 14 * HOUR + 330 * SECOND
+    offered = bench.job().pay.total.minor_units
+    assert offered > 14 * 60 * 16
+    assert serve(bench, {number: 14 * 3600 - 600}).pay.total.minor_units == offered
+
+
+@EVERY_STOP
+@pytest.mark.parametrize("ordered_s", [0, 1800])
+def test_waiting_beyond_the_ordered_and_the_free_time_is_paid_at_any_stop(number: int, ordered_s: int) -> None:
+    bench = accepted(order(number, service_time=duration(ordered_s * SECOND)))
+    job = serve(bench, {number: ordered_s + 300 + 600})
+    assert waiting_of(job.pay) == 10 * 25
+
+
+def test_the_floor_of_a_job_counts_an_ordered_hour_at_any_stop() -> None:
+    def pay(number: int) -> int:
+        ride = order(number, service_time=duration(HOUR))
+        ride.kind = types_pb2.JOB_KIND_RIDE
+        return serve(accepted(ride, "nyc-tlc"), {number: 3600}).money.pay_minor_units
+
+    assert pay(FIRST) == pay(1) == pay(LAST) > 60 * 58
+
+
+@EVERY_STOP
+def test_the_wait_for_a_window_is_not_paid_again_at_an_earlier_stop(number: int) -> None:
+    window = order(LAST, after=timestamp(START + 2 * HOUR))
+    assert waiting_of(serve(accepted(window), {number: 7200 - 660}).pay) == 0
+    assert waiting_of(serve(accepted(window), {number: 7200 - 660 + 900}).pay) == pytest.approx(10 * 25, abs=5)
+
+
+@EVERY_STOP
+def test_a_tariff_without_a_rate_per_minute_pays_ordered_time_as_waiting(number: int) -> None:
+    chosen = policy.load("plain")
+    for tariff in chosen.pays:
+        tariff.per_minute = 0
+    bench = Bench(chosen)
+    bench.online()
+    place(bench, order(number, service_time=duration(HOUR)))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert waiting_of(serve(bench, {number: 3600}).pay) == 55 * 25
+
+
+def test_waiting_is_paid_at_a_last_stop_that_fails() -> None:
+    bench = accepted(order(between=False))
+    offered = bench.job().pay.total.minor_units
+    for step, wait_s in (("PICKED_UP", 660), ("ARRIVED_AT_DROPOFF", 300 + 600), ("FAILED", 0)):
+        bench.progress(step)
+        bench.wait(wait_s)
+    assert bench.job().money.pay_minor_units == bench.job().pay.total.minor_units == offered + 10 * 25
+    assert check_ledger(bench.log)[1] == violations(bench.log) == []
+
+
+@pytest.mark.parametrize("number", [1, LAST])
+def test_the_past_wait_stays_paid_if_the_client_removes_the_window(number: int) -> None:
+    bench = accepted(order(number, after=timestamp(START + 14 * HOUR)))
+    bench.progress("PICKED_UP")
+    bench.wait(3600)
+    asked = {"client_id": "ann", "job_id": "job", "replace": True}
+    bench.do(commands.QuoteChange(stops=[], dropoff=Dropoff(), **asked))
+    assert HOUR <= span(bench.job().change.after.trip_duration) < HOUR + 60 * SECOND
+
+
+@EVERY_STOP
+def test_a_service_beyond_the_longest_trip_is_refused_by_its_name(number: int) -> None:
+    with pytest.raises(InvalidField, match="is too long") as refused:
+        place(Bench(), order(number, service_time=duration(7 * HOUR)))
+    assert refused.value.field == field_of(number, "service_time")
+
+
+def test_a_courier_is_not_late_at_a_stop_that_needs_no_report() -> None:
+    bench = accepted(order(LAST, service_time=duration(HOUR)))
+    bench.progress("PICKED_UP")
+    for wait_s, stuck in ((3600, 0), (3600, 1)):
+        bench.wait(wait_s)
+        assert len(list(queries.stuck_jobs(bench.market, UnreachableJobs(), bench.now))) == stuck
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared"])
+@pytest.mark.parametrize("number", [FIRST, 1, LAST])
+@pytest.mark.parametrize("comes_after_s", [900, 3 * 3600])
+def test_goods_wait_for_a_courier_as_long_as_their_windows_allow(preset: str, number: int, comes_after_s: int) -> None:
+    bench = Bench(policy.load(preset))
+    place(bench, order(number, before=timestamp(START + 4 * HOUR)))
+    bench.wait(comes_after_s)
+    bench.online()
+    bench.round()
+    assert bench.state() == "OFFERED"
+
+
+def test_a_job_expires_at_the_end_of_its_pickup_window() -> None:
+    bench = Bench()
+    bench.place(pickup_after=timestamp(START + HOUR), pickup_before=timestamp(START + 5 * HOUR))
+    bench.wait(3600)
+    bench.wait(4 * 3600 - 1)
+    assert bench.state() == "QUEUED"
+    bench.wait(10)
+    assert bench.state() == "EXPIRED"
+
+
+@pytest.mark.parametrize("reports_first", [False, True])
+@pytest.mark.parametrize(("number", "field"), [(FIRST, "service_time"), (LAST, "service_time"), (LAST, "after")])
+def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports_first: bool) -> None:
+    chosen = policy.parse(LEARNED, "learned")
+
+    def fare_and_eta(trips: int) -> tuple[int, int]:
+        bench = Bench(chosen)
+        for trip in map(str, range(trips)):
+            bench.online(trip)
+            time = duration(1200 * SECOND) if field == "service_time" else timestamp(bench.now + 1900 * SECOND)
+            place(bench, order(number, between=False, **{field: time}), trip)
+            bench.round()
+            bench.answer(bench.job(trip).offer_id, trip)
+            bench.progress("ARRIVED", trip, trip)
+            early_s = 1200 if number == FIRST and not reports_first else 45  # a new market assumes 45 s
+            bench.wait(early_s)
+            bench.progress("PICKED_UP", trip, trip)
+            bench.wait(1900 - early_s)
+            bench.progress("COMPLETED", trip, trip)
+            bench.do(commands.GoOffline(courier_id=trip))
+        bench.online(at=north(-3000))
+        place(bench, order(between=False))
+        bench.round()
+        bench.answer(bench.job().offer_id)
+        return bench.job().fare.total.minor_units, micros(bench.job().announced_pickup_time) - bench.now
+
+    assert fare_and_eta(3) == fare_and_eta(0)
+
+
+@pytest.mark.parametrize("window", [FIRST, 1, LAST])
+@pytest.mark.parametrize("waits_before", ["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF"])
+def test_the_wait_for_a_window_is_not_learned_wherever_the_courier_spends_it(window: int, waits_before: str) -> None:
+    bench = Bench()
+    bench.online(at=north(-500))
+    place(bench, order(window, after=timestamp(START + 590 * SECOND)))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    for step in ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF"):
+        bench.wait(590 if step == waits_before else 0)
+        bench.progress(step)
+    saved = bench.market.snapshot()
+    assert not any(saved.delays.legs)
+    stays = [group for group in saved.learned_groups if group.kind != snapshot_pb2.LEARNED_TIME_PREPARATION]
+    assert not any(any(group.seconds) for group in stays)
+
+
+def test_a_leg_whose_end_has_moved_is_not_learned() -> None:
+    bench = accepted(order(between=False))
+    bench.progress("PICKED_UP")
+    bench.wait(600)
+    change = quote(bench, to=dropoff(north(500)))
+    accept(bench, change)
+    answer(bench, change)
+    bench.progress("COMPLETED")
+    assert not any(bench.market.snapshot().delays.legs)
+
+
+STOPS = st.lists(
+    st.builds(
+        lambda at, after_s, service_s: stop(
+            north(*at),
+            after=after_s and timestamp(START + after_s * SECOND),
+            service_time=service_s and duration(service_s * SECOND),
+        ),
+        st.tuples(st.integers(-2000, 2000), st.integers(-2000, 2000)),
+        st.none() | st.integers(1, 500),
+        st.none() | st.integers(1, 900),
+    ),
+    min_size=2,
+    max_size=5,
+)
+
+
+@given(STOPS)
+def test_a_spec_holds_any_list_of_stops(stops: list[job_pb2.Stop]) -> None:
+    stops[FIRST].details.instructions, stops[LAST].proof = "at the back", job_pb2.PROOF_KIND_PHOTO
+    assert stops_of(with_stops(order(), stops)) == stops
+
+
+@given(STOPS, st.sampled_from(["plain", "shared"]))
+@settings(max_examples=25)
+def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[job_pb2.Stop], preset: str) -> None:
+    stops[FIRST].place.CopyFrom(spec().pickup)
+    bench = accepted(with_stops(order(), stops), preset)
+    job, plan = bench.job(), queries.courier(bench.market, "bo").plan
+    offer = next(event.offer_made.offer for event in bench.log if event.HasField("offer_made"))
+    checked = bench.market.check_plan("bo", plan, PositionDelta.none(), bench.now)
+    times = [micros(one.expected_time) for one in plan]
+    for other in (offer.plan, checked.stops):
+        assert [micros(one.expected_time) for one in other] == pytest.approx(times, abs=len(stops) * SECOND)
+    taken_us = times[LAST] + span(stops[LAST].service_time) - times[FIRST]
+    assert span(job.trip_duration) == pytest.approx(taken_us, abs=len(stops) * SECOND)

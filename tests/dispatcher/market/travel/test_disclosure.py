@@ -1,0 +1,146 @@
+"""Nothing that a client sees tells apart two homes that have the same coarse position."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.privacy import for_anyone
+from dispatcher.market import queries
+from dispatcher.market.queries.tracking import JobCouriers
+from dispatcher.market.state.positions import PositionDelta
+from geo.positions.live_index import LiveIndex
+from geo.positions.presence import Sightings
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as pb
+from services.calls.caller import CLIENT
+from services.worker.host.responses import Recipient, finish
+from tests.support.kit import THERE, Bench, LatLng, north, place_at
+from tests.support.market.changes import accept, answer, dropoff, quote
+from tests.support.market.operations import AGREED, BY
+from tests.support.market.operations import to as assignment
+from tests.support.phones import PhoneBench
+
+# All of these round to (40.74, -73.98).
+HOMES = st.tuples(st.floats(40.7351, 40.7449), st.floats(-73.9849, -73.9751))
+METRES = st.integers(-30, 30) | st.integers(-1500, 1500)
+# Who moves the pickup, to where, the seconds until the latest arrival that they ask for, and the seconds to wait then.
+PROBES = st.lists(
+    st.tuples(
+        st.sampled_from(["client", "operator"]),
+        st.builds(north, METRES, METRES),
+        st.none() | st.integers(500, 1500),
+        st.integers(0, 20),
+    ),
+    min_size=1,
+    max_size=4,
+)
+
+
+def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int | None, int]]) -> Iterator[object]:
+    """Yield all that a client learns about a courier who stays at home."""
+    bench = Bench(policy.load(preset))
+    couriers = JobCouriers(lambda: bench.market, LiveIndex(), lambda _: Sightings.none())
+
+    def look() -> job_pb2.Job:
+        job = copied(bench.job())
+        job.courier.CopyFrom(couriers.of(["job"], bench.now)["job"].courier)
+        finish(job, Recipient(CLIENT, "ann", bench.market))
+        return job
+
+    bench.online(at=home)
+    yield bench.market.availability(place_at(THERE).position, types_pb2.JOB_KIND_RIDE, PositionDelta.none(), bench.now)
+    bench.place()
+    bench.round()
+    made = next(event for event in bench.log if event.HasField("offer_made"))
+    yield for_anyone(explain(made, bench.job().offer_id, "bo", queries.policy(bench.market)))
+    bench.answer(bench.job().offer_id)
+    yield look()
+    for number, (who, pickup, latest_s, wait_s) in enumerate(probes):
+        seen, place = commands.SeenAt(*home, bench.now), place_at(pickup)
+        place.label = f"door {number}"
+        if who == "operator":
+            by = {"operator_id": "olu", "reason": "wrong address", "job_id": "job", "accept_late": True}
+            bench.do(commands.ChangeStop(stop=job_pb2.STOP_KIND_PICKUP, place=place, seen=seen, **by))
+        else:
+            to = latest_s and dropoff(THERE, before=timestamp(bench.now + latest_s * SECOND))
+            change = quote(bench, to=to, pickup=pb.Pickup(place=place), seen=seen)
+            yield look()
+            with suppress(WrongState):
+                if accept(bench, change, seen=seen).change.state == job_pb2.JOB_CHANGE_STATE_ASKED:
+                    answer(bench, change, seen=seen)
+        bench.wait(wait_s)
+        yield look()
+
+
+@given(st.sampled_from(["plain", "shared"]), HOMES, HOMES, PROBES)
+@settings(max_examples=25)
+def test_no_price_or_time_reveals_more_than_the_coarse_position(
+    preset: str, home: LatLng, other_home: LatLng, probes: list[tuple[str, LatLng, int | None, int]]
+) -> None:
+    for one, other in zip(seen_by_ann(preset, home, probes), seen_by_ann(preset, other_home, probes), strict=True):
+        assert one == other
+
+
+# Both round to (40.74, -73.98).
+TWO_HOMES = (40.7360, -73.9840), (40.7440, -73.9760)
+
+
+def test_why_a_job_waits_does_not_reveal_a_destination() -> None:
+    def explanations(home: LatLng, *, for_client: bool) -> list[str]:
+        bench = Bench()
+        bench.online()
+        bench.do(commands.SetDestination(courier_id="bo", destination=place_at(home).position))
+        jobs = [bench.place(str(metres), dropoff=north(-metres)).job_id for metres in range(500, 4000, 500)]
+        asked = PositionDelta.none(), bench.now
+        return [bench.market.explain_wait(job_id, *asked, for_client=for_client).sentence for job_id in jobs]
+
+    for for_client in (False, True):
+        one, other = (explanations(home, for_client=for_client) for home in TWO_HOMES)
+        assert (one == other) == for_client
+
+
+def taken_home(home: LatLng) -> PhoneBench:
+    """Return a market in which Bo has picked up a job, and driven home with it."""
+    bench = PhoneBench(policy.load("plain"))
+    bench.online(at=home)
+    bench.accept(dropoff=(40.70, -73.98))
+    bench.drive(north(0), 400)
+    bench.progress("PICKED_UP")
+    bench.drive(home, 400)
+    return bench
+
+
+def test_the_pay_of_a_failed_job_does_not_reveal_how_far_the_courier_came() -> None:
+    jobs = []
+    for bench in map(taken_home, TWO_HOMES):
+        bench.progress("FAILED")
+        jobs.append(copied(bench.job()))
+    assert jobs[0].money != jobs[1].money
+    for job in jobs:
+        finish(job, Recipient(CLIENT, "ann"))
+    assert jobs[0] == jobs[1]
+
+
+def test_a_handover_near_the_couriers_home_needs_a_meeting_place() -> None:
+    bench = taken_home(TWO_HOMES[0])
+    Bench.online(bench, "cy")
+    asked = {
+        **BY,
+        "job_id": "job",
+        "assignment": assignment("cy", AGREED),
+        "seen": commands.SeenAt(*bench.at, bench.now),
+    }
+    with pytest.raises(InvalidField, match="name a meeting place"):
+        bench.do(commands.HandOverJob(**asked))
+    bench.do(commands.HandOverJob(**asked, place=place_at(north(-900))))
