@@ -13,8 +13,9 @@ process.on("uncaughtException", (error) => {
 const files = ["courier", "job", "pay", "rating", "transparency"].map((name) => `gig/v1/${name}_service.proto`);
 const { gig } = loadPackageDefinition(loadSync(files, { includeDirs: ["contract"], enums: String, longs: Number }));
 const { SERVER = "localhost:50051", MARKET = "", RIDER_TOKEN, COURIER_TOKEN } = process.env;
-const [couriers, jobs, pay, ratings, rights] = ["Courier", "Job", "Pay", "Rating", "Transparency"]
-  .map((name) => new gig.v1[`${name}Service`](SERVER, credentials.createInsecure()));
+const [couriers, jobs, pay, ratings, rights] = ["Courier", "Job", "Pay", "Rating", "Transparency"].map(
+  (name) => new gig.v1[`${name}Service`](SERVER, credentials.createInsecure()),
+);
 const signedIn = (token) => Metadata.fromHttp2Headers({ authorization: `Bearer ${token}`, "gig-market": MARKET });
 const [ann, bo] = [signedIn(RIDER_TOKEN), signedIn(COURIER_TOKEN)];
 // If you repeat a call that changes something, send the same requestId: the server carries it out once.
@@ -27,11 +28,16 @@ const { jobs: earlier } = await call(jobs, "listJobs", ann, { clientId: "ann" })
 for (const { jobId } of earlier.filter(({ state }) => /QUEUED|OFFERED|ASSIGNED|AT_PICKUP/.test(state)))
   await call(jobs, "cancelJob", ann, { clientId: "ann", jobId });
 
-const [pickup, dropoff] = [{ latitude: 40.7527, longitude: -73.9772 }, { latitude: 40.758, longitude: -73.9855 }];
+const [pickup, dropoff] = [
+  { latitude: 40.7527, longitude: -73.9772 },
+  { latitude: 40.758, longitude: -73.9855 },
+];
 const spec = { kind: "JOB_KIND_RIDE", pickup: { position: pickup }, dropoff: { position: dropoff } };
 const { quote } = await call(jobs, "quoteJob", ann, { clientId: "ann", spec });
 console.log(`1. Quote: ${dollars(quote.fare.total)}`);
-const { job: { jobId } } = await call(jobs, "placeJob", ann, { clientId: "ann", quoteId: quote.quoteId });
+const {
+  job: { jobId },
+} = await call(jobs, "placeJob", ann, { clientId: "ann", quoteId: quote.quoteId });
 console.log("2. Place: the job is stored");
 const updates = jobs.watchJob({ jobId }, ann);
 updates.on("data", (update) => console.log(`3. Watch: ${update.job.state}`));
@@ -44,14 +50,20 @@ await call(couriers, "goOnline", bo, { courierId: "bo", online });
 console.log("4. Go online");
 const offer = await offered;
 console.log(`5. Receive an offer: ${dollars(offer.pay)}`);
-await call(couriers, "answerOffer", bo, { courierId: "bo", answer: { offerId: offer.offerId, answer: "ANSWER_ACCEPT" } });
+await call(couriers, "answerOffer", bo, {
+  courierId: "bo",
+  answer: { offerId: offer.offerId, answer: "ANSWER_ACCEPT" },
+});
 console.log("6. Accept");
 const report = (step) => call(couriers, "reportProgress", bo, { courierId: "bo", progress: { jobId, step } });
 await report("PROGRESS_STEP_ARRIVED");
 console.log("7. Arrive");
 await report("PROGRESS_STEP_PICKED_UP");
 console.log("8. Pick up");
-await call(couriers, "reportLocations", bo, { courierId: "bo", locations: { latitudes: [40.758], longitudes: [-73.9855] } });
+await call(couriers, "reportLocations", bo, {
+  courierId: "bo",
+  locations: { latitudes: [40.758], longitudes: [-73.9855] },
+});
 await Promise.all([report("PROGRESS_STEP_COMPLETED"), once(updates, "end")]);
 console.log("9. Complete");
 await call(couriers, "goOffline", bo, { courierId: "bo" });

@@ -15,7 +15,9 @@ const spec = {
   dropoff: { position: { latitude: 40.758, longitude: -73.9855 } },
 };
 const { quote } = await call("quoteJob", { requestId: randomUUID(), spec });
-const { job: { jobId } } = await call("placeJob", { requestId: randomUUID(), quoteId: quote.quoteId });
+const {
+  job: { jobId },
+} = await call("placeJob", { requestId: randomUUID(), quoteId: quote.quoteId });
 const states = [];
 for await (const { job } of jobs.watchJob({ jobId }, ann)) {
   if (job.state === "JOB_STATE_QUEUED") await call("cancelJob", { requestId: randomUUID(), jobId });

@@ -12,7 +12,8 @@ export const signedIn = (token) => (next) => (request) => {
 
 export async function orderAndCancel(transport) {
   const jobs = createClient(JobService, transport);
-  const clientId = "ann", id = () => crypto.randomUUID();
+  const clientId = "ann",
+    id = () => crypto.randomUUID();
   const spec = {
     kind: JobKind.RIDE,
     pickup: { position: { latitude: 40.7527, longitude: -73.9772 } },
@@ -20,7 +21,9 @@ export async function orderAndCancel(transport) {
   };
   const { quote } = await jobs.quoteJob({ requestId: id(), clientId, spec });
   const what = { case: "quoteId", value: quote.quoteId };
-  const { job: { jobId } } = await jobs.placeJob({ requestId: id(), clientId, what });
+  const {
+    job: { jobId },
+  } = await jobs.placeJob({ requestId: id(), clientId, what });
   const states = [];
   for await (const { job } of jobs.watchJob({ jobId })) {
     if (job.state === JobState.QUEUED) await jobs.cancelJob({ requestId: id(), clientId, jobId });

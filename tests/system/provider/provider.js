@@ -7,10 +7,15 @@ const [port, pages, kid] = process.argv.slice(2);
 const ROLES = { "auth0|5f7c": ["large".repeat(1800), "operator", "courier"], bo: ["courier"], guest: [] };
 const key = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" });
 const provider = new Provider(`http://localhost:${port}`, {
-  clients: [{
-    client_id: "gig", client_secret: "a secret+", grant_types: ["authorization_code", "refresh_token"],
-    redirect_uris: [`${pages}/session/callback`], post_logout_redirect_uris: [`${pages}/`],
-  }],
+  clients: [
+    {
+      client_id: "gig",
+      client_secret: "a secret+",
+      grant_types: ["authorization_code", "refresh_token"],
+      redirect_uris: [`${pages}/session/callback`],
+      post_logout_redirect_uris: [`${pages}/`],
+    },
+  ],
   jwks: { keys: [{ ...key, kid }] },
   pkce: { required: () => true },
   claims: { openid: ["sub", "realm_access"] },

@@ -1,6 +1,16 @@
 // The courier's page for the phone: start it, also without a network, and draw what the courier has to do next.
 import * as device from "/assets/courier/device.js";
-import { act, answers, changeCard, confirmAction, needsConfirmation, offerCard, reservationCard, reservationOfferCard, updateQuestions } from "/assets/courier/offers.js";
+import {
+  act,
+  answers,
+  changeCard,
+  confirmAction,
+  needsConfirmation,
+  offerCard,
+  reservationCard,
+  reservationOfferCard,
+  updateQuestions,
+} from "/assets/courier/offers.js";
 import * as outbox from "/assets/courier/outbox.js";
 import * as shift from "/assets/courier/shift.js";
 import { laterVisit, visitCard, visitControls, visitsOf, wrongCodeCard } from "/assets/courier/stops.js";
@@ -11,72 +21,155 @@ import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
 
-const { state, link } = shift, problem = $("problem");
+const { state, link } = shift,
+  problem = $("problem");
 // Every so many seconds the page sends its position and rings for an open question. At rest, it sends less often.
-const TURN_S = 5, AT_REST_S = 20;
+const TURN_S = 5,
+  AT_REST_S = 20;
 // The keys of the stop that the courier has chosen to do first, and of the one on the screen.
-let chosenStop, shownStop, isStopped = false;
+let chosenStop,
+  shownStop,
+  isStopped = false;
 // The id of the last question that the courier saw while they had stops. Its answers never take the place of a stop's buttons.
 let askedEnRoute;
 
 // --- the shift
 
-const vehicle = () => [localStorage.getItem("vehicle"), state.work.courier?.profile?.vehicleType, ...state.policy.vehicles].find((type) => state.policy.vehicles.includes(type));
+const vehicle = () =>
+  [localStorage.getItem("vehicle"), state.work.courier?.profile?.vehicleType, ...state.policy.vehicles].find((type) =>
+    state.policy.vehicles.includes(type),
+  );
 
 async function goOnline() {
-  const vehicleType = vehicle(), last = state.work.courier?.profile, position = await device.locate();
+  const vehicleType = vehicle(),
+    last = state.work.courier?.profile,
+    position = await device.locate();
   await shift.sync(); // the end of the last shift may still wait
-  await act("GoOnline", { online: { profile: { vehicleType, skills: last?.skills }, position, clientTime: timestamp(Date.now() / 1000) } });
+  await act("GoOnline", {
+    online: { profile: { vehicleType, skills: last?.skills }, position, clientTime: timestamp(Date.now() / 1000) },
+  });
   for (const { text } of state.notices.filter(({ tone }) => tone === "warn")) await shift.dismiss(text); // they are about the last shift
 }
 
 const goOffline = () => shift.report("GoOffline", {});
-const goOfflineWithJobs = () => confirmAction(gettext("Go offline"), gettext("Jobs that you have not picked up go to other couriers, and count as given up. You finish the others, and get no more offers."), goOffline);
+const goOfflineWithJobs = () =>
+  confirmAction(
+    gettext("Go offline"),
+    gettext(
+      "Jobs that you have not picked up go to other couriers, and count as given up. You finish the others, and get no more offers.",
+    ),
+    goOffline,
+  );
 
 function startCard() {
-  const option = (value) => el("label", { class: "option" },
-    el("input", { type: "radio", name: "vehicle", value, checked: value === vehicle(), onchange: () => localStorage.setItem("vehicle", value) }), capital(vehicleName(value)));
-  return el("section", { class: "card stack" }, el("h2", { class: "address" }, gettext("You are offline")),
+  const option = (value) =>
+    el(
+      "label",
+      { class: "option" },
+      el("input", {
+        type: "radio",
+        name: "vehicle",
+        value,
+        checked: value === vehicle(),
+        onchange: () => localStorage.setItem("vehicle", value),
+      }),
+      capital(vehicleName(value)),
+    );
+  return el(
+    "section",
+    { class: "card stack" },
+    el("h2", { class: "address" }, gettext("You are offline")),
     el("p", {}, gettext("Go online to get offers. The page sends your position only while you are online.")),
-    el("fieldset", {}, el("legend", {}, gettext("Your vehicle")), el("div", { class: "halves" }, ...state.policy.vehicles.map(option))));
+    el(
+      "fieldset",
+      {},
+      el("legend", {}, gettext("Your vehicle")),
+      el("div", { class: "halves" }, ...state.policy.vehicles.map(option)),
+    ),
+  );
 }
 
-const waitingCard = () => el("section", { class: "waiting" }, el("span", { class: "beacon" }, icon("pin")),
-  el("h2", { class: "address" }, gettext("Waiting for offers")), el("p", { class: "quiet" }, gettext("You are online. The phone rings when an offer comes.")));
+const waitingCard = () =>
+  el(
+    "section",
+    { class: "waiting" },
+    el("span", { class: "beacon" }, icon("pin")),
+    el("h2", { class: "address" }, gettext("Waiting for offers")),
+    el("p", { class: "quiet" }, gettext("You are online. The phone rings when an offer comes.")),
+  );
 
 /** Without a network it is no link, because an installed page has no button that leads back from the browser's error. */
-const earningsLink = () => el("a", { class: "button", href: !link.isAway && `${inMarket("/me")}#today` },
-  el("span", { class: "quiet" }, gettext("Today")), el("strong", {}, state.earnings ? moneyOf(state.earnings) : "–"), !link.isAway && icon("next"));
+const earningsLink = () =>
+  el(
+    "a",
+    { class: "button", href: !link.isAway && `${inMarket("/me")}#today` },
+    el("span", { class: "quiet" }, gettext("Today")),
+    el("strong", {}, state.earnings ? moneyOf(state.earnings) : "–"),
+    !link.isAway && icon("next"),
+  );
 
 // --- drawing
 
 /** Make an element show parts: [key, data, create], or a false value. A part is created again only when its data changes. */
-const show = (id, ...parts) => showItems($(id), parts.filter(Boolean), ([key]) => key, ([, , create]) => create());
+const show = (id, ...parts) =>
+  showItems(
+    $(id),
+    parts.filter(Boolean),
+    ([key]) => key,
+    ([, , create]) => create(),
+  );
 
 const warning = (text) => [text, null, () => el("p", { class: "notice warn" }, text)];
 
-const noticeCard = ({ text, tone, time, decisionId }) => el("div", { class: `notice title ${tone}` },
-  el("p", {}, text, " ", el("time", { class: "quiet" }, moment(time, false)), " ", decisionId && el("a", { href: inMarket("/me") }, gettext("Details"))),
-  iconButton("close", gettext("Close"), () => shift.dismiss(text)));
+const noticeCard = ({ text, tone, time, decisionId }) =>
+  el(
+    "div",
+    { class: `notice title ${tone}` },
+    el(
+      "p",
+      {},
+      text,
+      " ",
+      el("time", { class: "quiet" }, moment(time, false)),
+      " ",
+      decisionId && el("a", { href: inMarket("/me") }, gettext("Details")),
+    ),
+    iconButton("close", gettext("Close"), () => shift.dismiss(text)),
+  );
 
 /** Return the offer or change that expires first. ``subject``: the ids that its answer names. */
 function openQuestion({ offer, jobs = [] }) {
   const changes = jobs.filter(({ change }) => change?.state === "JOB_CHANGE_STATE_ASKED");
   return [
-    offer && !shift.isClosing() && { id: offer.offerId, subject: offer, create: (hasAnswers) => offerCard(offer, hasAnswers) },
-    ...changes.map((job) => ({ id: job.change.changeId, subject: job.change, create: (hasAnswers) => changeCard(job, hasAnswers) })),
-  ].filter((one) => one && epoch(one.subject.expireTime) > shift.now()).sort((a, b) => epoch(a.subject.expireTime) - epoch(b.subject.expireTime))[0];
+    offer &&
+      !shift.isClosing() && { id: offer.offerId, subject: offer, create: (hasAnswers) => offerCard(offer, hasAnswers) },
+    ...changes.map((job) => ({
+      id: job.change.changeId,
+      subject: job.change,
+      create: (hasAnswers) => changeCard(job, hasAnswers),
+    })),
+  ]
+    .filter((one) => one && epoch(one.subject.expireTime) > shift.now())
+    .sort((a, b) => epoch(a.subject.expireTime) - epoch(b.subject.expireTime))[0];
 }
 
 function drawAlerts(isOnline) {
   const isStale = state.work.livePosition?.stale && !link.isAway;
-  show("alerts",
-    ...outbox.entries.filter(({ hasWrongCode }) => hasWrongCode).map((entry) => [entry.key, null, () => wrongCodeCard(entry)]),
-    isOnline && (device.place.problem ? warning(device.place.problem) : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
+  show(
+    "alerts",
+    ...outbox.entries
+      .filter(({ hasWrongCode }) => hasWrongCode)
+      .map((entry) => [entry.key, null, () => wrongCodeCard(entry)]),
+    isOnline &&
+      (device.place.problem
+        ? warning(device.place.problem)
+        : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
     isOnline && device.isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
     isOnline && shift.isClosing() && warning(gettext("Your shift ends with your last job.")),
-    ...state.notices.map((notice) => [notice.text, notice, () => noticeCard(notice)]));
-  const count = outbox.entries.filter(({ method }) => method).length, waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
+    ...state.notices.map((notice) => [notice.text, notice, () => noticeCard(notice)]),
+  );
+  const count = outbox.entries.filter(({ method }) => method).length,
+    waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
   const text = [link.isAway && gettext("No connection."), count && waiting].filter(Boolean).join(" ");
   if ($("unsent").textContent !== text) $("unsent").textContent = text;
   $("unsent").className = link.isAway ? "notice warn" : "quiet";
@@ -84,12 +177,24 @@ function drawAlerts(isOnline) {
 
 /** Draw the next visit and the later ones, and return the next one. */
 function drawRoute(isOnline, hasQuestion) {
-  const visits = visitsOf(shift.openStops()), stops = visits.flat(), canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
-  const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0], later = visits.filter((visit) => visit !== next);
+  const visits = visitsOf(shift.openStops()),
+    stops = visits.flat(),
+    canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
+  const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0],
+    later = visits.filter((visit) => visit !== next);
   const idle = isOnline ? ["waiting", null, waitingCard] : ["start", state.policy.vehicles, startCard];
   show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && idle);
-  const choose = (visit) => (canBeNext(visit) ? () => { chosenStop = visit[0].key; draw(); } : null);
-  show("later-stops", ...later.map((visit) => [visit[0].key, [visit, canBeNext(visit)], () => laterVisit(visit, choose(visit))]));
+  const choose = (visit) =>
+    canBeNext(visit)
+      ? () => {
+          chosenStop = visit[0].key;
+          draw();
+        }
+      : null;
+  show(
+    "later-stops",
+    ...later.map((visit) => [visit[0].key, [visit, canBeNext(visit)], () => laterVisit(visit, choose(visit))]),
+  );
   $("later").hidden = !later.length;
   if (next?.[0].key !== shownStop) scrollTo(0, 0);
   shownStop = next?.[0].key;
@@ -98,9 +203,18 @@ function drawRoute(isOnline, hasQuestion) {
 
 function controls(question, next, isOnline) {
   // The server may reorder the stops of a visit, which must not replace its buttons.
-  if (next) return [next.map(({ key, hasArrived, proof, cash, end, details }) => JSON.stringify([key, hasArrived, proof, cash, end, details])).sort(), () => visitControls(next, problem)];
+  if (next)
+    return [
+      next
+        .map(({ key, hasArrived, proof, cash, end, details }) =>
+          JSON.stringify([key, hasArrived, proof, cash, end, details]),
+        )
+        .sort(),
+      () => visitControls(next, problem),
+    ];
   if (question && question.id !== askedEnRoute) return [question.id, () => answers(question.subject, problem)];
-  if (isOnline) return ["online", () => button(gettext("Go offline"), attempting(problem, goOffline), { class: "large" })];
+  if (isOnline)
+    return ["online", () => button(gettext("Go offline"), attempting(problem, goOffline), { class: "large" })];
   return ["offline", () => button(gettext("Go online"), attempting(problem, goOnline), { class: "large primary" })];
 }
 
@@ -109,24 +223,42 @@ let announced = null;
 
 /** Ring and scroll to the top when something new needs the courier's attention. */
 function announce(ids) {
-  if (announced && ids.some((id) => !announced.includes(id))) { device.ring(); scrollTo(0, 0); problem.textContent = ""; }
+  if (announced && ids.some((id) => !announced.includes(id))) {
+    device.ring();
+    scrollTo(0, 0);
+    problem.textContent = "";
+  }
   announced = ids;
 }
 
 function draw() {
   if (link.isElsewhere && !isStopped) {
     stop();
-    showNoAccess(gettext("You now work on another phone or in another window."), button(gettext("Work here"), () => location.reload(), { class: "primary large" }));
+    showNoAccess(
+      gettext("You now work on another phone or in another window."),
+      button(gettext("Work here"), () => location.reload(), { class: "primary large" }),
+    );
   }
   if (isStopped || !state.work || !state.policy) return;
   // Without a network nobody can answer.
-  const isOnline = shift.isOnline(), question = !link.isAway && openQuestion(state.work), { reservationOffers = [], reservedJobs = [] } = state.work;
-  device.follow(isOnline && !shift.isWatching, () => { recordPosition(); draw(); });
-  const reserved = (job) => [job.jobId, job, () => reservationCard(job)], toConfirm = reservedJobs.filter(needsConfirmation);
+  const isOnline = shift.isOnline(),
+    question = !link.isAway && openQuestion(state.work),
+    { reservationOffers = [], reservedJobs = [] } = state.work;
+  device.follow(isOnline && !shift.isWatching, () => {
+    recordPosition();
+    draw();
+  });
+  const reserved = (job) => [job.jobId, job, () => reservationCard(job)],
+    toConfirm = reservedJobs.filter(needsConfirmation);
   const next = drawRoute(isOnline, Boolean(question));
   if (next && question) askedEnRoute = question.id;
   const hasAnswers = question?.id === askedEnRoute;
-  show("question", question && [question.id, hasAnswers, () => question.create(hasAnswers)], ...toConfirm.map(reserved), ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]));
+  show(
+    "question",
+    question && [question.id, hasAnswers, () => question.create(hasAnswers)],
+    ...toConfirm.map(reserved),
+    ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]),
+  );
   show("reserved", ...reservedJobs.filter((job) => !needsConfirmation(job)).map(reserved));
   drawAlerts(isOnline);
   show("controls", ["controls", ...controls(question, next, isOnline)]);
@@ -135,7 +267,15 @@ function draw() {
   $("earnings").hidden = $("main").hidden = false;
   updateQuestions();
   const wrongCodes = outbox.entries.filter(({ hasWrongCode }) => hasWrongCode).map(({ key }) => key);
-  announce([question && question.id, ...toConfirm.map(({ jobId }) => jobId), ...reservationOffers.map(({ offerId }) => offerId), ...wrongCodes, ...state.notices.map(({ time }) => time)].filter(Boolean));
+  announce(
+    [
+      question && question.id,
+      ...toConfirm.map(({ jobId }) => jobId),
+      ...reservationOffers.map(({ offerId }) => offerId),
+      ...wrongCodes,
+      ...state.notices.map(({ time }) => time),
+    ].filter(Boolean),
+  );
 }
 
 // --- time
@@ -144,8 +284,10 @@ let recorded = { position: null, time: 0 };
 
 /** Keep the position for the server, if the last one is old enough. */
 function recordPosition() {
-  const { position } = device.place, time = performance.now() / 1000;
-  if (!position || (recorded.position && time - recorded.time < (position === recorded.position ? AT_REST_S : TURN_S))) return;
+  const { position } = device.place,
+    time = performance.now() / 1000;
+  if (!position || (recorded.position && time - recorded.time < (position === recorded.position ? AT_REST_S : TURN_S)))
+    return;
   recorded = { position, time };
   outbox.addPosition(position).finally(shift.sync);
 }
@@ -158,7 +300,8 @@ function tick() {
   recordPosition();
   if (++ticks % TURN_S) return;
   if (state.work && !link.isAway && openQuestion(state.work)) device.ring();
-  if (link.isAway || !link.hasStream || outbox.entries.length || (shift.isOnShift() && ticks % AT_REST_S === 0)) shift.sync();
+  if (link.isAway || !link.hasStream || outbox.entries.length || (shift.isOnShift() && ticks % AT_REST_S === 0))
+    shift.sync();
 }
 
 // --- the start
@@ -170,16 +313,39 @@ function stop() {
 
 async function open(courierId) {
   // Two windows must not use one outbox, so the newer one takes over.
-  await new Promise((resolve) => { navigator.locks.request("courier", { steal: true }, () => { resolve(); return new Promise(() => {}); }).catch(shift.stepAside); });
+  await new Promise((resolve) => {
+    navigator.locks
+      .request("courier", { steal: true }, () => {
+        resolve();
+        return new Promise(() => {});
+      })
+      .catch(shift.stepAside);
+  });
   await shift.load(courierId, draw);
   draw();
   setInterval(tick, 1000);
-  document.addEventListener("visibilitychange", () => { draw(); if (!document.hidden) shift.sync(); });
+  document.addEventListener("visibilitychange", () => {
+    draw();
+    if (!document.hidden) shift.sync();
+  });
 }
 
 function startWatching() {
-  $("main").prepend(el("p", { class: "notice info" }, gettext("You are watching a courier who works with another app. The buttons do nothing.")));
-  $("main").addEventListener("click", (event) => { event.preventDefault(); event.stopPropagation(); }, { capture: true });
+  $("main").prepend(
+    el(
+      "p",
+      { class: "notice info" },
+      gettext("You are watching a courier who works with another app. The buttons do nothing."),
+    ),
+  );
+  $("main").addEventListener(
+    "click",
+    (event) => {
+      event.preventDefault();
+      event.stopPropagation();
+    },
+    { capture: true },
+  );
   $("keep-open").style.visibility = "hidden"; // it keeps the buttons at the bottom
   $("alerts").hidden = true;
   return shift.watch();
@@ -187,10 +353,24 @@ function startWatching() {
 
 /** Show the last courier's work at once, because the sign-in needs a network. Nothing is sent until the server knows the viewer. */
 async function start() {
-  const market = marketInAddress(), key = `courier ${market}`, last = location.hash ? null : localStorage.getItem(key), opening = last && open(last);
-  const forget = async () => { localStorage.removeItem(key); if (last) { await opening; stop(); await shift.forget(); } };
+  const market = marketInAddress(),
+    key = `courier ${market}`,
+    last = location.hash ? null : localStorage.getItem(key),
+    opening = last && open(last);
+  const forget = async () => {
+    localStorage.removeItem(key);
+    if (last) {
+      await opening;
+      stop();
+      await shift.forget();
+    }
+  };
   const { person_id: courierId } = await startPage(["courier"], forget);
-  if (last && (last !== courierId || market !== marketInAddress())) { await forget(); location.reload(); return; }
+  if (last && (last !== courierId || market !== marketInAddress())) {
+    await forget();
+    location.reload();
+    return;
+  }
   localStorage.setItem(`courier ${marketInAddress()}`, courierId);
   await (opening || open(courierId));
   if (shift.isWatching) return startWatching();
@@ -202,5 +382,9 @@ async function start() {
 if (isSecureContext) await start();
 else {
   addMenu();
-  showNoAccess(gettext("Browsers give your position only to pages with HTTPS. Ask an operator for a link that begins with https://."));
+  showNoAccess(
+    gettext(
+      "Browsers give your position only to pages with HTTPS. Ask an operator for a link that begins with https://.",
+    ),
+  );
 }

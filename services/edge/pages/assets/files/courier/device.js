@@ -3,31 +3,51 @@ import { gettext } from "/assets/shared/language.js";
 
 // --- the position
 
-const PRECISE = { enableHighAccuracy: true }, FIRST_POSITION_MS = 30_000;
+const PRECISE = { enableHighAccuracy: true },
+  FIRST_POSITION_MS = 30_000;
 
 /** `position`: where the phone is, or null if that is not known now. `problem`: why not, and what to do. */
 export const place = { position: null, problem: "" };
-let watch = null, screenLock = null;
+let watch = null,
+  screenLock = null;
 
-const positionOf = ({ coords }) => ({ latitude: Number(coords.latitude.toFixed(6)), longitude: Number(coords.longitude.toFixed(6)) });
+const positionOf = ({ coords }) => ({
+  latitude: Number(coords.latitude.toFixed(6)),
+  longitude: Number(coords.longitude.toFixed(6)),
+});
 
-const helpFor = (error) => (error.code === error.PERMISSION_DENIED
-  ? gettext("This page may not use your location. Allow it in the settings of your browser for this site, and in the privacy settings of your phone.")
-  : gettext("Your phone finds no position. Turn on its location service, or go outside."));
+const helpFor = (error) =>
+  error.code === error.PERMISSION_DENIED
+    ? gettext(
+        "This page may not use your location. Allow it in the settings of your browser for this site, and in the privacy settings of your phone.",
+      )
+    : gettext("Your phone finds no position. Turn on its location service, or go outside.");
 
 /** Resolve to the present position. The browser asks for permission the first time. */
-export const locate = () => new Promise((resolve, reject) => {
-  navigator.geolocation.getCurrentPosition((found) => resolve(positionOf(found)), (error) => reject(new Error(helpFor(error))), { ...PRECISE, timeout: FIRST_POSITION_MS, maximumAge: 10_000 });
-});
+export const locate = () =>
+  new Promise((resolve, reject) => {
+    navigator.geolocation.getCurrentPosition(
+      (found) => resolve(positionOf(found)),
+      (error) => reject(new Error(helpFor(error))),
+      { ...PRECISE, timeout: FIRST_POSITION_MS, maximumAge: 10_000 },
+    );
+  });
 
 /** Start or stop to follow the position and to keep the screen on. A hidden page gets no positions, so its last one no longer counts. */
 export function follow(isWanted, changed) {
   const follows = isWanted && !document.hidden;
   if (follows === (watch !== null)) return;
-  const set = (position, problem) => { Object.assign(place, { position, problem }); changed(); };
+  const set = (position, problem) => {
+    Object.assign(place, { position, problem });
+    changed();
+  };
   Object.assign(place, { position: null, problem: "" });
   if (follows) {
-    watch = navigator.geolocation.watchPosition((found) => set(positionOf(found), ""), (error) => set(null, helpFor(error)), PRECISE);
+    watch = navigator.geolocation.watchPosition(
+      (found) => set(positionOf(found), ""),
+      (error) => set(null, helpFor(error)),
+      PRECISE,
+    );
     screenLock = navigator.wakeLock?.request("screen").catch(() => null); // phones refuse it while they save power
   } else {
     navigator.geolocation.clearWatch(watch);
@@ -40,16 +60,26 @@ export function follow(isWanted, changed) {
 export function navigationTo({ latitude = 0, longitude = 0 }) {
   const to = `${latitude},${longitude}`;
   if (/iPhone|iPad/.test(navigator.userAgent)) return `https://maps.apple.com/?daddr=${to}`;
-  return /Android/.test(navigator.userAgent) ? `geo:${to}?q=${to}` : `https://www.openstreetmap.org/directions?route=;${to}`;
+  return /Android/.test(navigator.userAgent)
+    ? `geo:${to}?q=${to}`
+    : `https://www.openstreetmap.org/directions?route=;${to}`;
 }
 
 // --- sound
 
-const NOTES_HZ = [880, 1175, 1568], NOTE_S = 0.16;
+const NOTES_HZ = [880, 1175, 1568],
+  NOTE_S = 0.16;
 let audio = null;
 
 // Browsers play sound only after a tap or a key.
-for (const name of ["click", "keydown"]) addEventListener(name, () => { (audio ??= new AudioContext()).resume(); }, { capture: true });
+for (const name of ["click", "keydown"])
+  addEventListener(
+    name,
+    () => {
+      (audio ??= new AudioContext()).resume();
+    },
+    { capture: true },
+  );
 export const isSilent = () => !audio;
 
 /** Play three notes, and vibrate. */
@@ -58,7 +88,9 @@ export function ring() {
   navigator.vibrate?.([250, 100, 250]);
   if (audio.state !== "running") return;
   for (const [index, frequency] of NOTES_HZ.entries()) {
-    const start = audio.currentTime + index * NOTE_S, note = new OscillatorNode(audio, { frequency, type: "triangle" }), volume = new GainNode(audio);
+    const start = audio.currentTime + index * NOTE_S,
+      note = new OscillatorNode(audio, { frequency, type: "triangle" }),
+      volume = new GainNode(audio);
     volume.gain.setValueAtTime(0.7, start).exponentialRampToValueAtTime(0.01, start + 2 * NOTE_S);
     note.connect(volume).connect(audio.destination);
     note.start(start);

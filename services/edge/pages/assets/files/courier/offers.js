@@ -12,33 +12,63 @@ const CELL = /^8[0-9a-f]{14}$/;
 
 /** Make a call that cannot wait for a connection, and read the resulting state. */
 export async function act(method, request) {
-  try { await call(method, { requestId: requestId(), ...request }); } finally { await sync(); }
+  try {
+    await call(method, { requestId: requestId(), ...request });
+  } finally {
+    await sync();
+  }
 }
 
 /** Ask before an action that cannot be undone. */
 export function confirmAction(title, sentence, work) {
-  const problem = errorLine(), onsubmit = attempting(problem, async () => { await work(); dialog.close(); });
-  const dialog = openDialog(title, el("form", { onsubmit }, el("p", {}, sentence), problem, el("button", { class: "primary large" }, title)), "narrow");
+  const problem = errorLine(),
+    onsubmit = attempting(problem, async () => {
+      await work();
+      dialog.close();
+    });
+  const dialog = openDialog(
+    title,
+    el("form", { onsubmit }, el("p", {}, sentence), problem, el("button", { class: "primary large" }, title)),
+    "narrow",
+  );
 }
 
 /** Create the buttons that decline and accept an offer or a change. ``problem``: the line for errors. */
 export function answers({ offerId, jobId, changeId }, problem) {
-  const send = (answer) => attempting(problem, () => (offerId ? act("AnswerOffer", { answer: { offerId, answer } }) : act("AnswerChange", { answer: { jobId, changeId, answer } })));
-  return el("div", { class: "pair answers" }, button(gettext("Decline"), send("ANSWER_DECLINE"), { class: "large" }), button(gettext("Accept"), send("ANSWER_ACCEPT"), { class: "large primary" }));
+  const send = (answer) =>
+    attempting(problem, () =>
+      offerId
+        ? act("AnswerOffer", { answer: { offerId, answer } })
+        : act("AnswerChange", { answer: { jobId, changeId, answer } }),
+    );
+  return el(
+    "div",
+    { class: "pair answers" },
+    button(gettext("Decline"), send("ANSWER_DECLINE"), { class: "large" }),
+    button(gettext("Accept"), send("ANSWER_ACCEPT"), { class: "large primary" }),
+  );
 }
 
 /** Fill in the countdowns, and the reasons of offers, which arrive later. The buttons around them stay in place. */
 export function updateQuestions() {
-  for (const reason of document.querySelectorAll("[data-offer]:empty")) reason.textContent = reasons.get(reason.dataset.offer) ?? "";
+  for (const reason of document.querySelectorAll("[data-offer]:empty"))
+    reason.textContent = reasons.get(reason.dataset.offer) ?? "";
   for (const timer of document.querySelectorAll("[data-until]")) {
     const left = Math.max(0, Math.ceil(epoch(timer.dataset.until) - now()));
     timer.textContent = left > 300 ? minutes(left) : span(left);
   }
 }
 
-const countdown = (until) => el("span", { class: "countdown" }, icon("clock"), el("span", { role: "timer", "aria-live": "off", "data-until": until }));
+const countdown = (until) =>
+  el(
+    "span",
+    { class: "countdown" },
+    icon("clock"),
+    el("span", { role: "timer", "aria-live": "off", "data-until": until }),
+  );
 const leg = (metres, duration) => `${distance(Number(metres ?? 0))} · ${minutes(seconds(duration))}`;
-const step = (title, ...details) => el("li", {}, el("strong", {}, title), el("div", { class: "quiet" }, details.filter(Boolean).join(" · ")));
+const step = (title, ...details) =>
+  el("li", {}, el("strong", {}, title), el("div", { class: "quiet" }, details.filter(Boolean).join(" · ")));
 
 /** Return the seconds from a job's pickup to its drop-off. The plan has them for this courier's vehicle; the job has those of its price. */
 function tripSeconds({ jobId, tripDuration }, plan) {
@@ -47,18 +77,39 @@ function tripSeconds({ jobId, tripDuration }, plan) {
 }
 
 function offeredJob(job, isAlone, plan = []) {
-  const ready = job.expectedReadyTime ?? job.pickupAfter, { persons, parcels } = job.load ?? {}, stops = job.stopAreas?.length;
-  const areas = new Set([...job.stopAreas ?? [], job.destinationArea].filter((area) => area && !CELL.test(area)));
-  return el("ol", { class: "steps" },
-    step(placeName(job.pickup), persons && ngettext("{count} person", "{count} people", persons), parcels && ngettext("{count} parcel", "{count} parcels", parcels),
-      ready && epoch(ready) > now() && gettext("ready at {time}", { time: shortTime(ready) }), !isAlone && moneyOf(job.pay.total)),
-    step(gettext("Drop-off {distance} from the pickup", { distance: distance(Number(job.tripDistanceMetres ?? 0)) }),
-      [...areas].join(" → "), minutes(tripSeconds(job, plan)), stops && ngettext("{count} stop before it", "{count} stops before it", stops),
-      job.promiseTime && gettext("by {time}", { time: shortTime(job.promiseTime) }), ...(job.cash ?? []).map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) }))));
+  const ready = job.expectedReadyTime ?? job.pickupAfter,
+    { persons, parcels } = job.load ?? {},
+    stops = job.stopAreas?.length;
+  const areas = new Set([...(job.stopAreas ?? []), job.destinationArea].filter((area) => area && !CELL.test(area)));
+  return el(
+    "ol",
+    { class: "steps" },
+    step(
+      placeName(job.pickup),
+      persons && ngettext("{count} person", "{count} people", persons),
+      parcels && ngettext("{count} parcel", "{count} parcels", parcels),
+      ready && epoch(ready) > now() && gettext("ready at {time}", { time: shortTime(ready) }),
+      !isAlone && moneyOf(job.pay.total),
+    ),
+    step(
+      gettext("Drop-off {distance} from the pickup", { distance: distance(Number(job.tripDistanceMetres ?? 0)) }),
+      [...areas].join(" → "),
+      minutes(tripSeconds(job, plan)),
+      stops && ngettext("{count} stop before it", "{count} stops before it", stops),
+      job.promiseTime && gettext("by {time}", { time: shortTime(job.promiseTime) }),
+      ...(job.cash ?? []).map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) })),
+    ),
+  );
 }
 
-const question = (title, until, amount, ...content) => el("section", { class: "card stack question", "aria-label": title },
-  el("div", { class: "title" }, el("h2", {}, title), countdown(until)), el("p", { class: "amount" }, amount), ...content);
+const question = (title, until, amount, ...content) =>
+  el(
+    "section",
+    { class: "card stack question", "aria-label": title },
+    el("div", { class: "title" }, el("h2", {}, title), countdown(until)),
+    el("p", { class: "amount" }, amount),
+    ...content,
+  );
 
 /** Create the answers for a card. They come before its details, so that a long card keeps them away from the bottom of the screen. */
 function answersInCard(subject) {
@@ -68,35 +119,97 @@ function answersInCard(subject) {
 
 /** ``hasAnswers``: the card has its own buttons. */
 export function offerCard({ offerId, jobs, pay, plan, expireTime, pickupDistanceMetres, pickupDuration }, hasAnswers) {
-  return question(ngettext("New job", "{count} new jobs", jobs.length), expireTime, moneyOf(pay), ...(hasAnswers ? answersInCard({ offerId }) : []),
-    factList([[gettext("To the pickup"), leg(pickupDistanceMetres, pickupDuration)], [gettext("All stops done at"), shortTime(plan?.at(-1).expectedTime)]]),
-    ...jobs.map((job) => offeredJob(job, jobs.length === 1, plan)), el("p", { class: "quiet" }, el("span", { "data-offer": offerId }), " ", gettext("Declining costs you nothing.")));
+  return question(
+    ngettext("New job", "{count} new jobs", jobs.length),
+    expireTime,
+    moneyOf(pay),
+    ...(hasAnswers ? answersInCard({ offerId }) : []),
+    factList([
+      [gettext("To the pickup"), leg(pickupDistanceMetres, pickupDuration)],
+      [gettext("All stops done at"), shortTime(plan?.at(-1).expectedTime)],
+    ]),
+    ...jobs.map((job) => offeredJob(job, jobs.length === 1, plan)),
+    el("p", { class: "quiet" }, el("span", { "data-offer": offerId }), " ", gettext("Declining costs you nothing.")),
+  );
 }
 
 export function changeCard({ number, change }, hasAnswers) {
-  const { before, after, spec, expireTime } = change, trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
-  return question(gettext("The client wants to change job #{number}", { number }), expireTime, moneyOf(after.pay.total), ...(hasAnswers ? answersInCard(change) : []),
-    factList([[gettext("New trip"), trip(after)], [gettext("Until now"), `${trip(before)} · ${moneyOf(before.pay.total)}`], [gettext("Pickup from"), shortTime(after.pickupAfter)]]),
-    el("ol", { class: "steps" }, ...[spec.pickup, ...(spec.stops ?? []).map(({ place }) => place), spec.dropoff].map((place) => step(placeName(place)))),
-    el("p", { class: "quiet" }, gettext("Declining costs you nothing.")));
+  const { before, after, spec, expireTime } = change,
+    trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
+  return question(
+    gettext("The client wants to change job #{number}", { number }),
+    expireTime,
+    moneyOf(after.pay.total),
+    ...(hasAnswers ? answersInCard(change) : []),
+    factList([
+      [gettext("New trip"), trip(after)],
+      [gettext("Until now"), `${trip(before)} · ${moneyOf(before.pay.total)}`],
+      [gettext("Pickup from"), shortTime(after.pickupAfter)],
+    ]),
+    el(
+      "ol",
+      { class: "steps" },
+      ...[spec.pickup, ...(spec.stops ?? []).map(({ place }) => place), spec.dropoff].map((place) =>
+        step(placeName(place)),
+      ),
+    ),
+    el("p", { class: "quiet" }, gettext("Declining costs you nothing.")),
+  );
 }
 
 export function reservationOfferCard(offer) {
   const [job] = offer.jobs;
-  return question(gettext("Reserve a job for {time}?", { time: shortTime(job.pickupAfter) }), offer.expireTime, moneyOf(offer.pay),
-    ...answersInCard(offer), offeredJob(job, true), el("p", { class: "quiet", "data-offer": offer.offerId }));
+  return question(
+    gettext("Reserve a job for {time}?", { time: shortTime(job.pickupAfter) }),
+    offer.expireTime,
+    moneyOf(offer.pay),
+    ...answersInCard(offer),
+    offeredJob(job, true),
+    el("p", { class: "quiet", "data-offer": offer.offerId }),
+  );
 }
 
 export const needsConfirmation = (job) => job.reservation.state === "RESERVATION_STATE_CONFIRMING";
 
 export function reservationCard(job) {
-  const { jobId, number, spec, pay, reservation } = job, problem = errorLine(), title = gettext("Job #{number} at {time}", { number, time: shortTime(spec.pickupAfter) });
-  const giveBack = () => confirmAction(gettext("Give back"), gettext("Job #{number} then goes to other couriers.", { number }), () => act("GiveBackReservation", { jobId }));
-  const status = reservation.state === "RESERVATION_STATE_CONFIRMED" ? badge(gettext("confirmed"), "good") : badge(gettext("reserved"), "info");
-  return el("section", { class: `card stack ${needsConfirmation(job) ? "question" : ""}`, "aria-label": title },
-    el("div", { class: "title" }, el("h2", {}, title), needsConfirmation(job) ? countdown(reservation.confirmByTime) : status),
-    el("ol", { class: "steps" }, step(placeName(spec.pickup)), step(placeName(spec.dropoff), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total))),
-    needsConfirmation(job) && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")), problem,
-    el("div", { class: "pair" }, button(gettext("Give back"), giveBack),
-      needsConfirmation(job) && button(gettext("Confirm"), attempting(problem, () => act("ConfirmReservation", { jobId })), { class: "primary large" })));
+  const { jobId, number, spec, pay, reservation } = job,
+    problem = errorLine(),
+    title = gettext("Job #{number} at {time}", { number, time: shortTime(spec.pickupAfter) });
+  const giveBack = () =>
+    confirmAction(gettext("Give back"), gettext("Job #{number} then goes to other couriers.", { number }), () =>
+      act("GiveBackReservation", { jobId }),
+    );
+  const status =
+    reservation.state === "RESERVATION_STATE_CONFIRMED"
+      ? badge(gettext("confirmed"), "good")
+      : badge(gettext("reserved"), "info");
+  return el(
+    "section",
+    { class: `card stack ${needsConfirmation(job) ? "question" : ""}`, "aria-label": title },
+    el(
+      "div",
+      { class: "title" },
+      el("h2", {}, title),
+      needsConfirmation(job) ? countdown(reservation.confirmByTime) : status,
+    ),
+    el(
+      "ol",
+      { class: "steps" },
+      step(placeName(spec.pickup)),
+      step(placeName(spec.dropoff), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total)),
+    ),
+    needsConfirmation(job) && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")),
+    problem,
+    el(
+      "div",
+      { class: "pair" },
+      button(gettext("Give back"), giveBack),
+      needsConfirmation(job) &&
+        button(
+          gettext("Confirm"),
+          attempting(problem, () => act("ConfirmReservation", { jobId })),
+          { class: "primary large" },
+        ),
+    ),
+  );
 }

@@ -2,12 +2,24 @@
 import { button, el, field, icon } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
-const LONGEST_SIDE = 1600, QUALITY = 0.75;
+const LONGEST_SIDE = 1600,
+  QUALITY = 0.75;
 const base64Of = (canvas, type) => canvas.toDataURL(type, QUALITY).split(",")[1];
 
 export function codeField() {
-  const input = el("input", { class: "code", inputmode: "numeric", pattern: "[0-9]{6}", maxlength: 6, autocomplete: "off", required: true, autofocus: true });
-  return { element: field(gettext("Code"), input, gettext("Ask for the 6 digits at this stop.")), read: () => input.value };
+  const input = el("input", {
+    class: "code",
+    inputmode: "numeric",
+    pattern: "[0-9]{6}",
+    maxlength: 6,
+    autocomplete: "off",
+    required: true,
+    autofocus: true,
+  });
+  return {
+    element: field(gettext("Code"), input, gettext("Ask for the 6 digits at this stop.")),
+    read: () => input.value,
+  };
 }
 
 /** A copy on a canvas is smaller than the camera's file, and lacks its metadata, such as the position. ``read`` is empty without a photo. */
@@ -16,28 +28,68 @@ export function photoField(isRequired = true) {
   let drawn = Promise.resolve();
   const draw = async ([file]) => {
     canvas.hidden = true;
-    const image = await createImageBitmap(file), scale = Math.min(1, LONGEST_SIDE / Math.max(image.width, image.height));
+    const image = await createImageBitmap(file),
+      scale = Math.min(1, LONGEST_SIDE / Math.max(image.width, image.height));
     Object.assign(canvas, { width: image.width * scale, height: image.height * scale, hidden: false });
     canvas.getContext("2d").drawImage(image, 0, 0, canvas.width, canvas.height);
   };
-  const input = el("input", { type: "file", accept: "image/*", capture: "environment", class: "unseen", onchange: () => { drawn = draw(input.files).catch(() => {}); } });
+  const input = el("input", {
+    type: "file",
+    accept: "image/*",
+    capture: "environment",
+    class: "unseen",
+    onchange: () => {
+      drawn = draw(input.files).catch(() => {});
+    },
+  });
   const read = async () => {
     await drawn;
     if (canvas.hidden && isRequired) throw new Error(gettext("Take a photo first."));
     return canvas.hidden ? "" : base64Of(canvas, "image/jpeg");
   };
-  return { element: el("div", { class: "stack" }, canvas, el("label", { class: "button large" }, icon("camera"), gettext("Take a photo"), input)), read };
+  return {
+    element: el(
+      "div",
+      { class: "stack" },
+      canvas,
+      el("label", { class: "button large" }, icon("camera"), gettext("Take a photo"), input),
+    ),
+    read,
+  };
 }
 
 /** People who cannot draw type their name, which the picture then shows. */
 export function signatureField() {
-  const canvas = el("canvas", { class: "signature", width: 700, height: 380, role: "img", "aria-label": gettext("Signature") }), pen = canvas.getContext("2d"), name = el("input", { maxlength: 60, autocomplete: "off" });
+  const canvas = el("canvas", {
+      class: "signature",
+      width: 700,
+      height: 380,
+      role: "img",
+      "aria-label": gettext("Signature"),
+    }),
+    pen = canvas.getContext("2d"),
+    name = el("input", { maxlength: 60, autocomplete: "off" });
   let isSigned = false;
-  const clear = () => { pen.fillStyle = "white"; pen.fillRect(0, 0, canvas.width, canvas.height); isSigned = false; };
-  const pointOf = ({ offsetX, offsetY }) => [offsetX, offsetY].map((pixels) => pixels * canvas.width / canvas.clientWidth);
+  const clear = () => {
+    pen.fillStyle = "white";
+    pen.fillRect(0, 0, canvas.width, canvas.height);
+    isSigned = false;
+  };
+  const pointOf = ({ offsetX, offsetY }) =>
+    [offsetX, offsetY].map((pixels) => (pixels * canvas.width) / canvas.clientWidth);
   Object.assign(pen, { lineWidth: 5, lineCap: "round", lineJoin: "round", font: "32px sans-serif" });
-  canvas.addEventListener("pointerdown", (event) => { canvas.setPointerCapture(event.pointerId); pen.beginPath(); pen.moveTo(...pointOf(event)); });
-  canvas.addEventListener("pointermove", (event) => { if (canvas.hasPointerCapture(event.pointerId)) { pen.lineTo(...pointOf(event)); pen.stroke(); isSigned = true; } });
+  canvas.addEventListener("pointerdown", (event) => {
+    canvas.setPointerCapture(event.pointerId);
+    pen.beginPath();
+    pen.moveTo(...pointOf(event));
+  });
+  canvas.addEventListener("pointermove", (event) => {
+    if (canvas.hasPointerCapture(event.pointerId)) {
+      pen.lineTo(...pointOf(event));
+      pen.stroke();
+      isSigned = true;
+    }
+  });
   clear();
   const read = () => {
     if (!isSigned && !name.value.trim()) throw new Error(gettext("Ask for a signature first."));
@@ -46,7 +98,18 @@ export function signatureField() {
     return base64Of(canvas, "image/png");
   };
   return {
-    element: el("div", { class: "stack" }, el("div", { class: "title" }, el("strong", {}, gettext("Please sign here")), button(gettext("Clear"), clear, { class: "plain" })), canvas, field(gettext("Name of the person who signs"), name)),
+    element: el(
+      "div",
+      { class: "stack" },
+      el(
+        "div",
+        { class: "title" },
+        el("strong", {}, gettext("Please sign here")),
+        button(gettext("Clear"), clear, { class: "plain" }),
+      ),
+      canvas,
+      field(gettext("Name of the person who signs"), name),
+    ),
     read,
   };
 }

@@ -3,27 +3,64 @@ import { navigationTo, place } from "/assets/courier/device.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { codeField, photoField, signatureField } from "/assets/courier/proofs.js";
 import { report, state, sync } from "/assets/courier/shift.js";
-import { attempting, badge, button, el, errorLine, factList, field, icon, openDialog, toast } from "/assets/shared/elements.js";
+import {
+  attempting,
+  badge,
+  button,
+  el,
+  errorLine,
+  factList,
+  field,
+  icon,
+  openDialog,
+  toast,
+} from "/assets/shared/elements.js";
 import { placeName, shortTime, timestamp } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
 
-const CODE = "PROOF_KIND_CODE", PHOTO = "PROOF_KIND_PHOTO";
-const PROOFS = { [CODE]: [gettext("a code"), codeField], [PHOTO]: [gettext("a photo"), photoField], PROOF_KIND_SIGNATURE: [gettext("a signature"), signatureField] };
+const CODE = "PROOF_KIND_CODE",
+  PHOTO = "PROOF_KIND_PHOTO";
+const PROOFS = {
+  [CODE]: [gettext("a code"), codeField],
+  [PHOTO]: [gettext("a photo"), photoField],
+  PROOF_KIND_SIGNATURE: [gettext("a signature"), signatureField],
+};
 
 /** Return an open stop in one form for all its kinds: the fields of a Stop, its `name`, and [step, label] of its two reports. */
 function described(stop) {
-  const { job, kind, number = 0 } = stop, { spec } = job, isRide = spec.kind === "JOB_KIND_RIDE", isReturn = job.followUp?.kind === "FOLLOW_UP_KIND_RETURN";
-  const arrived = gettext("Arrived"), delivered = isRide ? gettext("Dropped off") : gettext("Delivered");
+  const { job, kind, number = 0 } = stop,
+    { spec } = job,
+    isRide = spec.kind === "JOB_KIND_RIDE",
+    isReturn = job.followUp?.kind === "FOLLOW_UP_KIND_RETURN";
+  const arrived = gettext("Arrived"),
+    delivered = isRide ? gettext("Dropped off") : gettext("Delivered");
   const ofKind = {
     STOP_KIND_PICKUP: () => ({
-      name: gettext("Pickup"), place: spec.pickup, details: spec.content?.pickup, after: job.readyTime ?? spec.pickupAfter ?? job.estimatedReadyTime, before: spec.pickupBefore,
-      proof: spec.needsPickupCode && CODE, arrival: ["ARRIVED", arrived], end: ["PICKED_UP", gettext("Picked up")],
+      name: gettext("Pickup"),
+      place: spec.pickup,
+      details: spec.content?.pickup,
+      after: job.readyTime ?? spec.pickupAfter ?? job.estimatedReadyTime,
+      before: spec.pickupBefore,
+      proof: spec.needsPickupCode && CODE,
+      arrival: ["ARRIVED", arrived],
+      end: ["PICKED_UP", gettext("Picked up")],
     }),
-    STOP_KIND_BETWEEN: () => ({ name: gettext("Stop {number}", { number }), ...spec.stops[number - 1], arrival: ["ARRIVED", arrived], end: ["COMPLETED", gettext("Stop done")] }),
+    STOP_KIND_BETWEEN: () => ({
+      name: gettext("Stop {number}", { number }),
+      ...spec.stops[number - 1],
+      arrival: ["ARRIVED", arrived],
+      end: ["COMPLETED", gettext("Stop done")],
+    }),
     STOP_KIND_DROPOFF: () => ({
-      name: isReturn ? gettext("Return") : gettext("Drop-off"), place: spec.dropoff, details: spec.content?.dropoff, after: spec.dropoffAfter, before: job.promiseTime,
-      proof: spec.proof, arrival: ["ARRIVED_AT_DROPOFF", arrived], end: ["COMPLETED", isReturn ? gettext("Returned") : delivered],
+      name: isReturn ? gettext("Return") : gettext("Drop-off"),
+      place: spec.dropoff,
+      details: spec.content?.dropoff,
+      after: spec.dropoffAfter,
+      before: job.promiseTime,
+      proof: spec.proof,
+      arrival: ["ARRIVED_AT_DROPOFF", arrived],
+      end: ["COMPLETED", isReturn ? gettext("Returned") : delivered],
     }),
   }[kind]();
   const cash = job.cash?.find((due) => due.kind === kind && (due.number ?? 0) === number)?.amount;
@@ -32,7 +69,8 @@ function described(stop) {
 
 /** Group open stops into visits. A visit is a list of consecutive pickups at one position, or of one other stop. */
 export function visitsOf(stops) {
-  const visits = [], isSame = (a, b) => a.latitude === b.latitude && a.longitude === b.longitude;
+  const visits = [],
+    isSame = (a, b) => a.latitude === b.latitude && a.longitude === b.longitude;
   for (const stop of stops.map(described)) {
     const last = visits.at(-1)?.[0];
     if (stop.isPickup && last?.isPickup && isSame(stop.place.position, last.place.position)) visits.at(-1).push(stop);
@@ -45,11 +83,21 @@ export function visitsOf(stops) {
 const notReady = new Set();
 
 const jobName = ({ job }) => gettext("Job #{number}", { number: job.number });
-const visitName = (visit) => (visit.length > 1 ? ngettext("{count} job", "{count} jobs", visit.length) : jobName(visit[0]));
+const visitName = (visit) =>
+  visit.length > 1 ? ngettext("{count} job", "{count} jobs", visit.length) : jobName(visit[0]);
 const numberAndReference = ({ job }) => [`#${job.number}`, job.spec.reference].filter(Boolean).join(" · ");
 const phoneOf = (stop) => stop.details?.phone || stop.job.clientPhone;
-const callLink = (phone, text, size = "") => el("a", { class: `button ${size}`, href: `tel:${phone.replace(/\(0\)|[^+\d]/g, "")}` }, icon("phone"), text);
-const cashNotice = ({ cash }) => cash && el("p", { class: "notice warn cash" }, icon("cash"), " ", gettext("Collect {amount} in cash", { amount: moneyOf(cash) }));
+const callLink = (phone, text, size = "") =>
+  el("a", { class: `button ${size}`, href: `tel:${phone.replace(/\(0\)|[^+\d]/g, "")}` }, icon("phone"), text);
+const cashNotice = ({ cash }) =>
+  cash &&
+  el(
+    "p",
+    { class: "notice warn cash" },
+    icon("cash"),
+    " ",
+    gettext("Collect {amount} in cash", { amount: moneyOf(cash) }),
+  );
 
 // --- reports
 
@@ -57,11 +105,23 @@ const cashNotice = ({ cash }) => cash && el("p", { class: "notice warn cash" }, 
 async function reportStep(stops, [step, label], effect, more = {}) {
   const progress = { step: `PROGRESS_STEP_${step}`, occurredTime: timestamp(Date.now() / 1000), ...more };
   if (place.position) await outbox.addPosition(place.position);
-  await Promise.all(stops.map((stop) => report("ReportProgress", { progress: { jobId: stop.jobId, stop: stop.number, ...progress } },
-    { jobId: stop.jobId, stopKey: stop.key, effect, label: `${jobName(stop)}: ${label}`, phone: phoneOf(stop) })));
+  await Promise.all(
+    stops.map((stop) =>
+      report(
+        "ReportProgress",
+        { progress: { jobId: stop.jobId, stop: stop.number, ...progress } },
+        { jobId: stop.jobId, stopKey: stop.key, effect, label: `${jobName(stop)}: ${label}`, phone: phoneOf(stop) },
+      ),
+    ),
+  );
 }
 
-const addProof = (stop, kind, content) => outbox.add("AddProof", { jobId: stop.jobId, kind, content, stop: stop.number }, { jobId: stop.jobId, label: `${jobName(stop)}: ${PROOFS[kind][0]}` });
+const addProof = (stop, kind, content) =>
+  outbox.add(
+    "AddProof",
+    { jobId: stop.jobId, kind, content, stop: stop.number },
+    { jobId: stop.jobId, label: `${jobName(stop)}: ${PROOFS[kind][0]}` },
+  );
 const ending = ({ kind }) => (kind === "STOP_KIND_DROPOFF" ? "ends job" : "ends stop");
 
 async function finish(stop, proof) {
@@ -71,111 +131,296 @@ async function finish(stop, proof) {
 
 /** Report the end of the ticked stops that need no proof and no cash. If there are none, ask for those of the first one. */
 async function askToFinish(visit) {
-  const ticked = visit.filter(({ key }) => visit.length === 1 || !notReady.has(key)), plain = ticked.filter(({ proof, cash }) => !proof && !cash), [stop] = ticked;
+  const ticked = visit.filter(({ key }) => visit.length === 1 || !notReady.has(key)),
+    plain = ticked.filter(({ proof, cash }) => !proof && !cash),
+    [stop] = ticked;
   if (!stop) throw new Error(gettext("Tick the jobs that you have picked up."));
-  if (plain.length) { await reportStep(plain, stop.end, ending(stop)); return; }
-  const proof = stop.proof ? PROOFS[stop.proof][1]() : null, problem = errorLine();
-  const onsubmit = attempting(problem, async () => { await finish(stop, await proof?.read()); dialog.close(); });
-  const confirm = el("button", { class: "primary large" }, stop.cash ? gettext("I have {amount}", { amount: moneyOf(stop.cash) }) : stop.end[1]);
-  const dialog = openDialog(`${jobName(stop)} · ${stop.name}`, el("form", { onsubmit }, cashNotice(stop), proof?.element, problem, confirm), "narrow");
+  if (plain.length) {
+    await reportStep(plain, stop.end, ending(stop));
+    return;
+  }
+  const proof = stop.proof ? PROOFS[stop.proof][1]() : null,
+    problem = errorLine();
+  const onsubmit = attempting(problem, async () => {
+    await finish(stop, await proof?.read());
+    dialog.close();
+  });
+  const confirm = el(
+    "button",
+    { class: "primary large" },
+    stop.cash ? gettext("I have {amount}", { amount: moneyOf(stop.cash) }) : stop.end[1],
+  );
+  const dialog = openDialog(
+    `${jobName(stop)} · ${stop.name}`,
+    el("form", { onsubmit }, cashNotice(stop), proof?.element, problem, confirm),
+    "narrow",
+  );
 }
 
 /** Return the failures that a courier can report at a stop: [label, consequence, step, effect, more fields of the report]. */
 function failuresAt(stop) {
   if (stop.isPickup) {
-    const noShow = [gettext("Nobody came"), gettext("The job is cancelled, if you have waited long enough."), "NO_SHOW", "ends job"];
-    return [state.policy.hasNoShows && stop.hasArrived && noShow, [gettext("I cannot do this job"), gettext("It goes to another courier, and counts as given up."), "FAILED", "ends job"]];
+    const noShow = [
+      gettext("Nobody came"),
+      gettext("The job is cancelled, if you have waited long enough."),
+      "NO_SHOW",
+      "ends job",
+    ];
+    return [
+      state.policy.hasNoShows && stop.hasArrived && noShow,
+      [
+        gettext("I cannot do this job"),
+        gettext("It goes to another courier, and counts as given up."),
+        "FAILED",
+        "ends job",
+      ],
+    ];
   }
   return [
-    !stop.isRide && [gettext("Nobody is there"), gettext("A second attempt or the return can follow. The page shows it when it is connected."), "FAILED", ending(stop), { nobodyThere: true }],
+    !stop.isRide && [
+      gettext("Nobody is there"),
+      gettext("A second attempt or the return can follow. The page shows it when it is connected."),
+      "FAILED",
+      ending(stop),
+      { nobodyThere: true },
+    ],
     stop.number && [gettext("I cannot serve this stop"), gettext("The job goes on without it."), "FAILED", "ends stop"],
-    [gettext("I cannot finish this job"), gettext("The job ends as failed. Call an operator about what you carry."), "FAILED", "ends job", { stop: 0 }],
+    [
+      gettext("I cannot finish this job"),
+      gettext("The job ends as failed. Call an operator about what you carry."),
+      "FAILED",
+      "ends job",
+      { stop: 0 },
+    ],
   ];
 }
 
 function askForFailure(stop) {
-  const failures = failuresAt(stop).filter(Boolean), reason = el("input", { maxlength: 200, autocomplete: "off" }), photo = stop.isPickup || stop.isRide ? null : photoField(false), problem = errorLine();
+  const failures = failuresAt(stop).filter(Boolean),
+    reason = el("input", { maxlength: 200, autocomplete: "off" }),
+    photo = stop.isPickup || stop.isRide ? null : photoField(false),
+    problem = errorLine();
   const onsubmit = attempting(problem, async ({ target }) => {
-    const [label, , step, effect, more] = failures[new FormData(target).get("failure")], content = await photo?.read();
+    const [label, , step, effect, more] = failures[new FormData(target).get("failure")],
+      content = await photo?.read();
     if (content) await addProof(stop, PHOTO, content);
     await reportStep([stop], [step, label], effect, { reason: reason.value, ...more });
     dialog.close();
   });
-  const options = failures.map(([label, consequence], value) => el("label", { class: "option" },
-    el("input", { type: "radio", name: "failure", value, required: true }), el("span", {}, el("strong", {}, label), el("span", { class: "quiet" }, consequence))));
-  const form = el("form", { onsubmit }, ...options, field(gettext("What happened? (optional)"), reason), photo?.element, problem, el("button", { class: "primary large" }, gettext("Report")));
+  const options = failures.map(([label, consequence], value) =>
+    el(
+      "label",
+      { class: "option" },
+      el("input", { type: "radio", name: "failure", value, required: true }),
+      el("span", {}, el("strong", {}, label), el("span", { class: "quiet" }, consequence)),
+    ),
+  );
+  const form = el(
+    "form",
+    { onsubmit },
+    ...options,
+    field(gettext("What happened? (optional)"), reason),
+    photo?.element,
+    problem,
+    el("button", { class: "primary large" }, gettext("Report")),
+  );
   const dialog = openDialog(gettext("A problem with job #{number}", { number: stop.job.number }), form, "narrow");
 }
 
 function askForFailedJob(visit) {
-  const choice = (stop) => button(numberAndReference(stop), () => { dialog.close(); askForFailure(stop); }, { class: "large" });
-  const dialog = openDialog(gettext("Which job has a problem?"), el("div", { class: "stack" }, ...visit.map(choice)), "narrow");
+  const choice = (stop) =>
+    button(
+      numberAndReference(stop),
+      () => {
+        dialog.close();
+        askForFailure(stop);
+      },
+      { class: "large" },
+    );
+  const dialog = openDialog(
+    gettext("Which job has a problem?"),
+    el("div", { class: "stack" }, ...visit.map(choice)),
+    "narrow",
+  );
 }
 
 /** Create the buttons of a visit. ``problem``: the line for errors. */
 export function visitControls(visit, problem) {
-  const [stop] = visit, ahead = visit.filter(({ hasArrived }) => !hasArrived);
-  const next = attempting(problem, () => (ahead.length ? reportStep(ahead, stop.arrival, "arrives") : askToFinish(visit)));
-  return el("div", { class: "pair" }, button(gettext("Problem"), () => (visit.length > 1 ? askForFailedJob(visit) : askForFailure(stop)), { class: "large" }),
-    button((ahead.length ? stop.arrival : stop.end)[1], next, { id: "next-step", class: "large primary", icon: ahead.length ? "pin" : "check" }));
+  const [stop] = visit,
+    ahead = visit.filter(({ hasArrived }) => !hasArrived);
+  const next = attempting(problem, () =>
+    ahead.length ? reportStep(ahead, stop.arrival, "arrives") : askToFinish(visit),
+  );
+  return el(
+    "div",
+    { class: "pair" },
+    button(gettext("Problem"), () => (visit.length > 1 ? askForFailedJob(visit) : askForFailure(stop)), {
+      class: "large",
+    }),
+    button((ahead.length ? stop.arrival : stop.end)[1], next, {
+      id: "next-step",
+      class: "large primary",
+      icon: ahead.length ? "pin" : "check",
+    }),
+  );
 }
 
 // --- cards
 
 function windowOf({ after, before }) {
   if (after && before) return `${shortTime(after)} – ${shortTime(before)}`;
-  return (after && gettext("from {time}", { time: shortTime(after) })) || (before && gettext("by {time}", { time: shortTime(before) }));
+  return (
+    (after && gettext("from {time}", { time: shortTime(after) })) ||
+    (before && gettext("by {time}", { time: shortTime(before) }))
+  );
 }
 
 const goodsOf = ({ job }) => job.spec.content?.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`);
 
 function factsOf(stop) {
-  const { clientName, spec: { load = {}, reference } } = stop.job;
+  const {
+    clientName,
+    spec: { load = {}, reference },
+  } = stop.job;
   return [
-    [gettext("Ask for"), stop.details?.contactName], [gettext("Time"), windowOf(stop)], [gettext("Client"), clientName], [gettext("Reference"), reference],
-    [gettext("Goods"), !goodsOf(stop) && load.parcels && ngettext("{count} parcel", "{count} parcels", load.parcels)], [gettext("You need"), PROOFS[stop.proof]?.[0]],
+    [gettext("Ask for"), stop.details?.contactName],
+    [gettext("Time"), windowOf(stop)],
+    [gettext("Client"), clientName],
+    [gettext("Reference"), reference],
+    [gettext("Goods"), !goodsOf(stop) && load.parcels && ngettext("{count} parcel", "{count} parcels", load.parcels)],
+    [gettext("You need"), PROOFS[stop.proof]?.[0]],
   ];
 }
 
 /** Create the card of a visit. It shows once what all its stops share, and the rest in a row for each job. */
 export function visitCard(visit) {
-  const [stop] = visit, shared = (read) => visit.every((one) => read(one) === read(stop)) && read(stop), isAlone = visit.length === 1;
-  const instructions = shared(({ details }) => details?.instructions), phone = shared(phoneOf), goods = isAlone && goodsOf(stop);
+  const [stop] = visit,
+    shared = (read) => visit.every((one) => read(one) === read(stop)) && read(stop),
+    isAlone = visit.length === 1;
+  const instructions = shared(({ details }) => details?.instructions),
+    phone = shared(phoneOf),
+    goods = isAlone && goodsOf(stop);
   // The goods of several jobs stay in their rows, where nobody takes them for the total.
-  const facts = factsOf(stop).map(([name], index) => [name, (isAlone || name !== gettext("Goods")) && shared((one) => factsOf(one)[index][1])]);
+  const facts = factsOf(stop).map(([name], index) => [
+    name,
+    (isAlone || name !== gettext("Goods")) && shared((one) => factsOf(one)[index][1]),
+  ]);
   const row = (one) => {
-    const own = factsOf(one).filter(([name, value], index) => value && !facts[index][1] && name !== gettext("Reference")).map((fact) => fact.join(": "));
+    const own = factsOf(one)
+      .filter(([name, value], index) => value && !facts[index][1] && name !== gettext("Reference"))
+      .map((fact) => fact.join(": "));
     const onchange = ({ target }) => (target.checked ? notReady.delete(one.key) : notReady.add(one.key));
-    return el("label", { class: "option" }, el("input", { type: "checkbox", checked: !notReady.has(one.key), onchange }),
-      el("span", {}, el("strong", {}, numberAndReference(one)), el("span", { class: "quiet" }, [...goodsOf(one) ?? [], ...own, !instructions && one.details?.instructions].filter(Boolean).join(" · ")),
-        cashNotice(one), !phone && phoneOf(one) && callLink(phoneOf(one), gettext("Call"))));
+    return el(
+      "label",
+      { class: "option" },
+      el("input", { type: "checkbox", checked: !notReady.has(one.key), onchange }),
+      el(
+        "span",
+        {},
+        el("strong", {}, numberAndReference(one)),
+        el(
+          "span",
+          { class: "quiet" },
+          [...(goodsOf(one) ?? []), ...own, !instructions && one.details?.instructions].filter(Boolean).join(" · "),
+        ),
+        cashNotice(one),
+        !phone && phoneOf(one) && callLink(phoneOf(one), gettext("Call")),
+      ),
+    );
   };
-  return el("section", { id: "stop", class: "card stack", "aria-label": gettext("Next stop") },
-    el("div", { class: "title" }, el("strong", { class: "job" }, visitName(visit)), badge(stop.name, stop.isPickup ? "warn" : "info")),
+  return el(
+    "section",
+    { id: "stop", class: "card stack", "aria-label": gettext("Next stop") },
+    el(
+      "div",
+      { class: "title" },
+      el("strong", { class: "job" }, visitName(visit)),
+      badge(stop.name, stop.isPickup ? "warn" : "info"),
+    ),
     el("h2", { class: "address" }, placeName(stop.place)),
-    stop.place.approximate && el("p", { class: "notice warn" }, gettext("The map lacks this house. The navigation ends nearby, so look for the address.")),
-    instructions && el("p", { class: "notice info" }, instructions), isAlone && cashNotice(stop), factList(facts),
+    stop.place.approximate &&
+      el(
+        "p",
+        { class: "notice warn" },
+        gettext("The map lacks this house. The navigation ends nearby, so look for the address."),
+      ),
+    instructions && el("p", { class: "notice info" }, instructions),
+    isAlone && cashNotice(stop),
+    factList(facts),
     goods && el("ul", { class: "goods", "aria-label": gettext("Goods") }, ...goods.map((text) => el("li", {}, text))),
-    el("div", { class: "halves" }, el("a", { class: "button large", href: navigationTo(stop.place.position), target: "_blank", rel: "noreferrer" }, icon("navigate"), gettext("Navigate")),
-      phone && callLink(phone, stop.details?.phone ? gettext("Call") : gettext("Call the client"), "large")),
-    ...(isAlone ? [] : [el("p", { class: "quiet" }, gettext("Untick the jobs that are not ready.")), ...visit.toSorted((a, b) => a.job.number - b.job.number).map(row)]));
+    el(
+      "div",
+      { class: "halves" },
+      el(
+        "a",
+        { class: "button large", href: navigationTo(stop.place.position), target: "_blank", rel: "noreferrer" },
+        icon("navigate"),
+        gettext("Navigate"),
+      ),
+      phone && callLink(phone, stop.details?.phone ? gettext("Call") : gettext("Call the client"), "large"),
+    ),
+    ...(isAlone
+      ? []
+      : [
+          el("p", { class: "quiet" }, gettext("Untick the jobs that are not ready.")),
+          ...visit.toSorted((a, b) => a.job.number - b.job.number).map(row),
+        ]),
+  );
 }
 
 /** ``choose()``: makes it the next visit. Absent if an earlier stop of its job is open. The plan's times are as old as the last offer, so it shows none of them. */
 export function laterVisit(visit, choose) {
-  const [stop] = visit, content = [
-    el("strong", {}, placeName(stop.place)),
-    el("span", { class: "quiet" }, [visitName(visit), stop.name, ...new Set(visit.map(windowOf))].filter(Boolean).join(" · ")),
-  ];
-  return el("li", {}, choose ? el("button", { type: "button", onclick: choose }, ...content, el("span", { class: "choose" }, gettext("Do this stop now"))) : el("div", {}, ...content));
+  const [stop] = visit,
+    content = [
+      el("strong", {}, placeName(stop.place)),
+      el(
+        "span",
+        { class: "quiet" },
+        [visitName(visit), stop.name, ...new Set(visit.map(windowOf))].filter(Boolean).join(" · "),
+      ),
+    ];
+  return el(
+    "li",
+    {},
+    choose
+      ? el(
+          "button",
+          { type: "button", onclick: choose },
+          ...content,
+          el("span", { class: "choose" }, gettext("Do this stop now")),
+        )
+      : el("div", {}, ...content),
+  );
 }
 
 /** Create the card of a report whose code the server has refused. */
 export function wrongCodeCard({ key, label, phone }) {
-  const code = codeField(), problem = errorLine(), entry = () => outbox.entries.find((one) => one.key === key);
-  const onsubmit = attempting(problem, async () => { await outbox.correctCode(entry(), code.read()); await sync(); if (entry()?.hasWrongCode) throw new Error(gettext("This code is wrong too.")); });
-  const discard = attempting(problem, async () => { await outbox.discard(entry()); toast(gettext("The stop is open again.")); await sync(); });
-  return el("form", { class: "card question bad", onsubmit, "aria-label": gettext("Wrong code") }, el("h2", {}, gettext("Wrong code")),
-    el("p", {}, gettext("Your report “{report}” waits for the right code. It keeps its time.", { report: label })), code.element, problem,
-    el("div", { class: "buttons" }, el("button", { class: "primary" }, gettext("Send again")), phone && callLink(phone, gettext("Call")), button(gettext("Undo the report"), discard)));
+  const code = codeField(),
+    problem = errorLine(),
+    entry = () => outbox.entries.find((one) => one.key === key);
+  const onsubmit = attempting(problem, async () => {
+    await outbox.correctCode(entry(), code.read());
+    await sync();
+    if (entry()?.hasWrongCode) throw new Error(gettext("This code is wrong too."));
+  });
+  const discard = attempting(problem, async () => {
+    await outbox.discard(entry());
+    toast(gettext("The stop is open again."));
+    await sync();
+  });
+  return el(
+    "form",
+    { class: "card question bad", onsubmit, "aria-label": gettext("Wrong code") },
+    el("h2", {}, gettext("Wrong code")),
+    el("p", {}, gettext("Your report “{report}” waits for the right code. It keeps its time.", { report: label })),
+    code.element,
+    problem,
+    el(
+      "div",
+      { class: "buttons" },
+      el("button", { class: "primary" }, gettext("Send again")),
+      phone && callLink(phone, gettext("Call")),
+      button(gettext("Undo the report"), discard),
+    ),
+  );
 }

@@ -11,12 +11,30 @@ const PREVIEW_MS = 250;
 
 /** Open the dialog. ``action`` and ``about``: as in actions.js. */
 export function openAction(action, about) {
-  const more = action.fields?.(about) ?? { controls: [], values: () => ({}) }, problem = errorLine();
-  const effects = el("ul", { class: "effects" }, action.effect && el("li", {}, action.effect)), reason = el("input", { maxlength: 400, autocomplete: "off" });
+  const more = action.fields?.(about) ?? { controls: [], values: () => ({}) },
+    problem = errorLine();
+  const effects = el("ul", { class: "effects" }, action.effect && el("li", {}, action.effect)),
+    reason = el("input", { maxlength: 400, autocomplete: "off" });
   // accepted: the constraints that the preview has named, which the confirmation accepts.
-  let id = requestId(), accepted = [], previews = 0, timer = 0;
-  const request = (text) => ({ requestId: id, operatorId: viewerId(), reason: text, ...action.subject, ...more.values(accepted) });
-  const inBatch = async (text, preview) => (await ask("OperationsService/BatchIntervene", { ...request(text), kind: `INTERVENTION_KIND_${action.kind}`, preview })).results ?? [];
+  let id = requestId(),
+    accepted = [],
+    previews = 0,
+    timer = 0;
+  const request = (text) => ({
+    requestId: id,
+    operatorId: viewerId(),
+    reason: text,
+    ...action.subject,
+    ...more.values(accepted),
+  });
+  const inBatch = async (text, preview) =>
+    (
+      await ask("OperationsService/BatchIntervene", {
+        ...request(text),
+        kind: `INTERVENTION_KIND_${action.kind}`,
+        preview,
+      })
+    ).results ?? [];
   const refusal = (one, many) => (many ? `${titleOf(one.id, about)}: ${one.error}` : capital(one.error));
 
   function allow(isPossible) {
@@ -27,18 +45,34 @@ export function openAction(action, about) {
   async function preview() {
     const own = ++previews;
     accepted = [];
-    if (!form.checkValidity()) { effects.replaceChildren(); allow(true); return; } // a confirmation then points at the field
+    if (!form.checkValidity()) {
+      effects.replaceChildren();
+      allow(true);
+      return;
+    } // a confirmation then points at the field
     try {
       let results = await inBatch("preview", true);
       if (own !== previews) return;
       accepted = [...new Set(results.flatMap((one) => one.brokenConstraints ?? []))];
       if (accepted.length) results = await inBatch("preview", true);
       if (own !== previews) return;
-      effects.replaceChildren(...results.flatMap((one) => (one.error ? [el("li", { class: "error" }, refusal(one, results.length > 1))] : (one.effects ?? []).map((text) => el("li", {}, text)))));
+      effects.replaceChildren(
+        ...results.flatMap((one) =>
+          one.error
+            ? [el("li", { class: "error" }, refusal(one, results.length > 1))]
+            : (one.effects ?? []).map((text) => el("li", {}, text)),
+        ),
+      );
       effects.classList.toggle("warn", accepted.length > 0);
       problem.textContent = results.length ? "" : gettext("Nothing matches.");
       allow(results.some((one) => !one.error));
-    } catch (error) { if (own === previews) { effects.replaceChildren(); problem.textContent = error.message; allow(true); } }
+    } catch (error) {
+      if (own === previews) {
+        effects.replaceChildren();
+        problem.textContent = error.message;
+        allow(true);
+      }
+    }
   }
 
   function changed(event) {
@@ -52,22 +86,53 @@ export function openAction(action, about) {
 
   async function act(text) {
     if (!form.reportValidity()) return;
-    if (!text) { reason.focus(); throw new Error(gettext("Choose a reason, or write one.")); }
-    const results = action.method ? [await ask(`OperationsService/${action.method}`, request(text))] : await inBatch(text, false);
+    if (!text) {
+      reason.focus();
+      throw new Error(gettext("Choose a reason, or write one."));
+    }
+    const results = action.method
+      ? [await ask(`OperationsService/${action.method}`, request(text))]
+      : await inBatch(text, false);
     const refused = results.filter((one) => one.error).map((one) => refusal(one, results.length > 1));
-    if (refused.length === results.length) { await preview(); throw new Error(refused.join(" ")); }
+    if (refused.length === results.length) {
+      await preview();
+      throw new Error(refused.join(" "));
+    }
     await showChanges();
-    if (!refused.length) { dialog.close(); toast(gettext("{action}: done.", { action: action.name })); return; }
-    form.replaceWith(el("p", { role: "status" }, gettext("Done, except for these:")), el("ul", { class: "effects notice warn" }, ...refused.map((sentence) => el("li", {}, sentence))));
+    if (!refused.length) {
+      dialog.close();
+      toast(gettext("{action}: done.", { action: action.name }));
+      return;
+    }
+    form.replaceWith(
+      el("p", { role: "status" }, gettext("Done, except for these:")),
+      el("ul", { class: "effects notice warn" }, ...refused.map((sentence) => el("li", {}, sentence))),
+    );
   }
 
-  const confirm = attempting(problem, (event) => act(event.type === "submit" ? reason.value.trim() : event.currentTarget.textContent));
-  const usual = (action.reasons ?? []).map((text) => button(text, confirm, { icon: "check" })), submit = el("button", { class: !usual.length && "primary" }, gettext("Confirm"));
-  const confirmations = [...usual, submit], written = field(usual.length ? gettext("Or write the reason") : gettext("Reason"), reason, gettext("The people concerned can read it."));
+  const confirm = attempting(problem, (event) =>
+    act(event.type === "submit" ? reason.value.trim() : event.currentTarget.textContent),
+  );
+  const usual = (action.reasons ?? []).map((text) => button(text, confirm, { icon: "check" })),
+    submit = el("button", { class: !usual.length && "primary" }, gettext("Confirm"));
+  const confirmations = [...usual, submit],
+    written = field(
+      usual.length ? gettext("Or write the reason") : gettext("Reason"),
+      reason,
+      gettext("The people concerned can read it."),
+    );
   written.children[0].after(el("div", { class: "joined" }, reason, submit));
   effects.classList.add("notice");
-  const form = el("form", { "aria-label": action.name, onsubmit: confirm, oninput: changed }, ...more.controls, el("div", { role: "status" }, effects), problem,
-    usual.length > 0 && el("fieldset", { class: "reasons" }, el("legend", {}, gettext("Confirm with a reason")), ...usual), written);
+  const form = el(
+    "form",
+    { "aria-label": action.name, onsubmit: confirm, oninput: changed },
+    ...more.controls,
+    el("div", { role: "status" }, effects),
+    problem,
+    usual.length > 0 &&
+      el("fieldset", { class: "reasons" }, el("legend", {}, gettext("Confirm with a reason")), ...usual),
+    written,
+  );
   const dialog = openDialog(`${action.name}: ${about.title}`, form, "narrow");
   changed();
 }

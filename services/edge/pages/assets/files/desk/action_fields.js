@@ -4,7 +4,18 @@ import { knownCouriers } from "/assets/desk/courier_list.js";
 import { AddressField } from "/assets/orders/fields.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, choice, el, field } from "/assets/shared/elements.js";
-import { capital, epoch, localDate, localTime, minutes, placeName, seconds, timestamp, typedDayEnd, typedTime } from "/assets/shared/formats.js";
+import {
+  capital,
+  epoch,
+  localDate,
+  localTime,
+  minutes,
+  placeName,
+  seconds,
+  timestamp,
+  typedDayEnd,
+  typedTime,
+} from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
 
@@ -13,52 +24,103 @@ const isoTime = (typed) => timestamp(typedTime(typed));
 
 export function refund() {
   const amount = el("input", AMOUNT);
-  return { controls: [field(amountLabel(), amount, gettext("Empty: everything that the client has paid."))], values: () => ({ refundMinorUnits: minorUnitsOf(amount.value) }) };
+  return {
+    controls: [field(amountLabel(), amount, gettext("Empty: everything that the client has paid."))],
+    values: () => ({ refundMinorUnits: minorUnitsOf(amount.value) }),
+  };
 }
 
 export function adjustment({ recentJobs = [] }) {
-  const amount = el("input", { ...AMOUNT, required: true, autofocus: true }), job = choice({}, [["", gettext("none")], ...recentJobs.map((one) => [one.jobId, `${numberOf(one)} ${placeName(one.spec.dropoff)}`])]);
-  return { controls: [field(amountLabel(), amount), field(gettext("For which job?"), job)], values: () => ({ adjustment: { minorUnits: minorUnitsOf(amount.value), jobId: job.value } }) };
+  const amount = el("input", { ...AMOUNT, required: true, autofocus: true }),
+    job = choice({}, [
+      ["", gettext("none")],
+      ...recentJobs.map((one) => [one.jobId, `${numberOf(one)} ${placeName(one.spec.dropoff)}`]),
+    ]);
+  return {
+    controls: [field(amountLabel(), amount), field(gettext("For which job?"), job)],
+    values: () => ({ adjustment: { minorUnits: minorUnitsOf(amount.value), jobId: job.value } }),
+  };
 }
 
 /** A part of a balance, and the reference of its payment. ``release``: nobody pays it. */
 export function settlement(release) {
-  const amount = el("input", AMOUNT), reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
+  const amount = el("input", AMOUNT),
+    reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
   return {
-    controls: [field(amountLabel(), amount, gettext("Empty: the whole balance.")), !release && field(gettext("Reference"), reference, gettext("The number of the payment, invoice or receipt. Do not write names."))],
+    controls: [
+      field(amountLabel(), amount, gettext("Empty: the whole balance.")),
+      !release &&
+        field(
+          gettext("Reference"),
+          reference,
+          gettext("The number of the payment, invoice or receipt. Do not write names."),
+        ),
+    ],
     values: () => {
       const minorUnits = minorUnitsOf(amount.value);
-      if (amount.value && minorUnits === "0") throw new Error(gettext("The amount must be above 0. Leave it empty for the whole balance."));
+      if (amount.value && minorUnits === "0")
+        throw new Error(gettext("The amount must be above 0. Leave it empty for the whole balance."));
       return { minorUnits, reference: reference.value.trim(), release };
     },
   };
 }
 
 /** The limits of a client: their names by field. */
-export const LIMITS = { openJobs: gettext("open jobs"), openQuotes: gettext("open quotes"), series: gettext("series"), freeCancellations: gettext("free cancellations"), trustedJobs: gettext("trusted jobs") };
+export const LIMITS = {
+  openJobs: gettext("open jobs"),
+  openQuotes: gettext("open quotes"),
+  series: gettext("series"),
+  freeCancellations: gettext("free cancellations"),
+  trustedJobs: gettext("trusted jobs"),
+};
 
 /** The limits that the operator changes. The others stay, also those that follow the policy. */
 export function limits({ status }) {
-  const inputs = Object.keys(LIMITS).map((name) => [name, el("input", { type: "number", min: 0, required: true, value: status.limits[name] })]);
+  const inputs = Object.keys(LIMITS).map((name) => [
+    name,
+    el("input", { type: "number", min: 0, required: true, value: status.limits[name] }),
+  ]);
   return {
     controls: [el("div", { class: "fields" }, ...inputs.map(([name, input]) => field(capital(LIMITS[name]), input)))],
-    values: () => ({ limits: Object.fromEntries(inputs.filter(([, input]) => input.value !== input.defaultValue).map(([name, input]) => [name, Number(input.value)])) }),
+    values: () => ({
+      limits: Object.fromEntries(
+        inputs
+          .filter(([, input]) => input.value !== input.defaultValue)
+          .map(([name, input]) => [name, Number(input.value)]),
+      ),
+    }),
   };
 }
 
 export function fault() {
-  const who = choice({}, [["FAULT_PLATFORM", gettext("the platform")], ["FAULT_NOBODY", gettext("nobody")], ["FAULT_CLIENT", gettext("the client")], ["FAULT_COURIER", gettext("the courier")]]);
-  return { controls: [field(gettext("Who is at fault?"), who, gettext("Fee and compensation depend on it."))], values: () => ({ fault: who.value }) };
+  const who = choice({}, [
+    ["FAULT_PLATFORM", gettext("the platform")],
+    ["FAULT_NOBODY", gettext("nobody")],
+    ["FAULT_CLIENT", gettext("the client")],
+    ["FAULT_COURIER", gettext("the courier")],
+  ]);
+  return {
+    controls: [field(gettext("Who is at fault?"), who, gettext("Fee and compensation depend on it."))],
+    values: () => ({ fault: who.value }),
+  };
 }
 
 export function delay() {
   const later = el("input", { type: "number", min: 0, max: 43_200 });
-  return { controls: [field(gettext("Move its times by, in minutes"), later, gettext("Required if the end of a window has passed."))], values: () => ({ delay: `${Number(later.value) * 60}s` }) };
+  return {
+    controls: [
+      field(gettext("Move its times by, in minutes"), later, gettext("Required if the end of a window has passed.")),
+    ],
+    values: () => ({ delay: `${Number(later.value) * 60}s` }),
+  };
 }
 
 export function notice() {
   const text = el("textarea", { rows: 2, maxlength: 400, required: true, autofocus: true });
-  return { controls: [field(gettext("Notice"), text, gettext("The courier reads it in the app."))], values: () => ({ notice: text.value.replaceAll(/\s+/g, " ") }) };
+  return {
+    controls: [field(gettext("Notice"), text, gettext("The courier reads it in the app."))],
+    values: () => ({ notice: text.value.replaceAll(/\s+/g, " ") }),
+  };
 }
 
 // The value of the option that lets the operator type an id. No id has a space.
@@ -66,30 +128,73 @@ const OTHER = " ";
 
 /** A courier: the candidates with their added time, the other couriers of the list, or any other by id. */
 function courierChoice({ jobs: [job], courierId = "", candidates = [] }) {
-  const added = new Map(candidates.filter((one) => !one.errorReason).map((one) => [one.courierId, ` (+${minutes(seconds(one.addedDuration))})`]));
-  const ids = new Set([...added.keys(), ...knownCouriers().filter((id) => id !== job.courierId || job.state === "JOB_STATE_OFFERED"), courierId].filter(Boolean));
-  const typed = el("input", { autocomplete: "off", spellcheck: "false" }), other = field(gettext("Id of the courier"), typed);
-  const show = () => { other.hidden = select.value !== OTHER; typed.required = !other.hidden; };
-  const select = choice({ oninput: show }, [...[...ids].map((id) => [id, nameOf(id) + (added.get(id) ?? "")]), [OTHER, gettext("another courier")]]);
+  const added = new Map(
+    candidates
+      .filter((one) => !one.errorReason)
+      .map((one) => [one.courierId, ` (+${minutes(seconds(one.addedDuration))})`]),
+  );
+  const ids = new Set(
+    [
+      ...added.keys(),
+      ...knownCouriers().filter((id) => id !== job.courierId || job.state === "JOB_STATE_OFFERED"),
+      courierId,
+    ].filter(Boolean),
+  );
+  const typed = el("input", { autocomplete: "off", spellcheck: "false" }),
+    other = field(gettext("Id of the courier"), typed);
+  const show = () => {
+    other.hidden = select.value !== OTHER;
+    typed.required = !other.hidden;
+  };
+  const select = choice({ oninput: show }, [
+    ...[...ids].map((id) => [id, nameOf(id) + (added.get(id) ?? "")]),
+    [OTHER, gettext("another courier")],
+  ]);
   if (courierId) select.value = courierId;
   show();
-  return { controls: [field(gettext("Courier"), select), other], id: () => (select.value === OTHER ? typed.value.trim() : select.value) };
+  return {
+    controls: [field(gettext("Courier"), select), other],
+    id: () => (select.value === OTHER ? typed.value.trim() : select.value),
+  };
 }
 
 export function assignment(about, mustAgree = false) {
-  const courier = courierChoice(about), evidence = el("input", { required: true, maxlength: 400, value: gettext("on the phone") }), how = field(gettext("How did they agree?"), evidence);
-  const agreed = el("input", { type: "checkbox", checked: mustAgree, disabled: mustAgree, oninput: () => { how.hidden = evidence.disabled = !agreed.checked; } });
+  const courier = courierChoice(about),
+    evidence = el("input", { required: true, maxlength: 400, value: gettext("on the phone") }),
+    how = field(gettext("How did they agree?"), evidence);
+  const agreed = el("input", {
+    type: "checkbox",
+    checked: mustAgree,
+    disabled: mustAgree,
+    oninput: () => {
+      how.hidden = evidence.disabled = !agreed.checked;
+    },
+  });
   how.hidden = evidence.disabled = !mustAgree;
   return {
-    controls: [...courier.controls, el("label", { class: "check" }, agreed, gettext("The courier has agreed, and gets the job without an offer")), how],
-    values: (acceptedViolations) => ({ assignment: { courierId: courier.id(), acceptedViolations, ...(agreed.checked ? { mode: "ASSIGNMENT_MODE_AGREED", evidence: evidence.value } : { mode: "ASSIGNMENT_MODE_OFFER" }) } }),
+    controls: [
+      ...courier.controls,
+      el("label", { class: "check" }, agreed, gettext("The courier has agreed, and gets the job without an offer")),
+      how,
+    ],
+    values: (acceptedViolations) => ({
+      assignment: {
+        courierId: courier.id(),
+        acceptedViolations,
+        ...(agreed.checked
+          ? { mode: "ASSIGNMENT_MODE_AGREED", evidence: evidence.value }
+          : { mode: "ASSIGNMENT_MODE_OFFER" }),
+      },
+    }),
   };
 }
 
 /** An address that the operator must choose from the suggestions. */
 function placeField(label, required = false) {
   const address = new AddressField(label, () => {
-    address.input.setCustomValidity(address.place || !address.input.value ? "" : gettext("Choose one of the suggestions."));
+    address.input.setCustomValidity(
+      address.place || !address.input.value ? "" : gettext("Choose one of the suggestions."),
+    );
     if (address.place) address.element.dispatchEvent(new Event("input", { bubbles: true })); // for the preview
   });
   address.input.required = required;
@@ -97,19 +202,37 @@ function placeField(label, required = false) {
 }
 
 export function handover(about) {
-  const { controls, values } = assignment(about, true), where = placeField(gettext("Where? Empty: where the present courier is"));
-  return { controls: [...controls, where.control], values: (accepted) => ({ ...values(accepted), handoverPlace: where.place() }) };
+  const { controls, values } = assignment(about, true),
+    where = placeField(gettext("Where? Empty: where the present courier is"));
+  return {
+    controls: [...controls, where.control],
+    values: (accepted) => ({ ...values(accepted), handoverPlace: where.place() }),
+  };
 }
 
 export function stop({ jobs: [{ spec, pickupTime }] }) {
-  const between = (spec.stops ?? []).map((_, place) => [`BETWEEN:${place + 1}`, gettext("Stop {number}", { number: place + 1 })]);
-  const which = choice({}, [["DROPOFF:0", gettext("Drop-off")], ...(pickupTime ? [] : [["PICKUP:0", gettext("Pickup")]]), ...between]);
-  const where = placeField(gettext("New address"), true), late = el("input", { type: "checkbox" });
+  const between = (spec.stops ?? []).map((_, place) => [
+    `BETWEEN:${place + 1}`,
+    gettext("Stop {number}", { number: place + 1 }),
+  ]);
+  const which = choice({}, [
+    ["DROPOFF:0", gettext("Drop-off")],
+    ...(pickupTime ? [] : [["PICKUP:0", gettext("Pickup")]]),
+    ...between,
+  ]);
+  const where = placeField(gettext("New address"), true),
+    late = el("input", { type: "checkbox" });
   return {
-    controls: [field(gettext("Stop"), which), where.control, el("label", { class: "check" }, late, gettext("Allow drop-offs later than promised"))],
+    controls: [
+      field(gettext("Stop"), which),
+      where.control,
+      el("label", { class: "check" }, late, gettext("Allow drop-offs later than promised")),
+    ],
     values: () => {
       const [kind, place] = which.value.split(":");
-      return { change: { stop: `STOP_KIND_${kind}`, number: Number(place), place: where.place(), acceptLate: late.checked } };
+      return {
+        change: { stop: `STOP_KIND_${kind}`, number: Number(place), place: where.place(), acceptLate: late.checked },
+      };
     },
   };
 }
@@ -117,13 +240,27 @@ export function stop({ jobs: [{ spec, pickupTime }] }) {
 /** The step that the courier has done: the whole job, the pickup, or the next stop between. */
 export function completion({ jobs: [job] }) {
   const next = (job.stops ?? []).findIndex(({ endTime }) => !endTime) + 1;
-  const steps = [["COMPLETED:0", gettext("The whole job")], !job.pickupTime && ["PICKED_UP:0", gettext("The pickup")], next && [`COMPLETED:${next}`, gettext("Stop {number}", { number: next })]];
-  const done = choice({}, steps.filter(Boolean)), time = el("input", { type: "datetime-local" });
+  const steps = [
+    ["COMPLETED:0", gettext("The whole job")],
+    !job.pickupTime && ["PICKED_UP:0", gettext("The pickup")],
+    next && [`COMPLETED:${next}`, gettext("Stop {number}", { number: next })],
+  ];
+  const done = choice({}, steps.filter(Boolean)),
+    time = el("input", { type: "datetime-local" });
   return {
-    controls: [field(gettext("What is done?"), done), field(gettext("When?"), time, gettext("Empty: now, without pay or fare for waiting."))],
+    controls: [
+      field(gettext("What is done?"), done),
+      field(gettext("When?"), time, gettext("Empty: now, without pay or fare for waiting.")),
+    ],
     values: () => {
       const [step, place] = done.value.split(":");
-      return { completion: { step: `PROGRESS_STEP_${step}`, stop: Number(place), ...(time.value && { occurredTime: isoTime(time.value) }) } };
+      return {
+        completion: {
+          step: `PROGRESS_STEP_${step}`,
+          stop: Number(place),
+          ...(time.value && { occurredTime: isoTime(time.value) }),
+        },
+      };
     },
   };
 }
@@ -131,25 +268,48 @@ export function completion({ jobs: [job] }) {
 /** When new jobs are accepted again: in an hour, unless the operator changes it. */
 export function pause() {
   const text = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 16);
-  const until = el("input", { type: "datetime-local", required: true, min: text(market.time), value: text(market.time + 3600) });
-  return { controls: [field(gettext("Until"), until, gettext("At most 31 days. Jobs that are placed already continue."))], values: () => ({ untilTime: isoTime(until.value) }) };
+  const until = el("input", {
+    type: "datetime-local",
+    required: true,
+    min: text(market.time),
+    value: text(market.time + 3600),
+  });
+  return {
+    controls: [field(gettext("Until"), until, gettext("At most 31 days. Jobs that are placed already continue."))],
+    values: () => ({ untilTime: isoTime(until.value) }),
+  };
 }
 
 /** The documents that the operator has checked. The form begins with those of the courier, and those that the policy requires. */
 export function documents({ admission }) {
-  const rows = el("div", { class: "stack" }), kindOf = (name) => name.trim().toLowerCase().replaceAll(/[\s-]+/g, "_");
+  const rows = el("div", { class: "stack" }),
+    kindOf = (name) =>
+      name
+        .trim()
+        .toLowerCase()
+        .replaceAll(/[\s-]+/g, "_");
 
   function add({ kind = "", reference = "", expireTime = "" } = {}) {
-    const row = el("div", { class: "document fields" },
+    const row = el(
+      "div",
+      { class: "document fields" },
       field(gettext("Document"), el("input", { required: true, value: kind.replaceAll("_", " ") })),
-      field(gettext("Number or place"), el("input", { required: true, maxlength: 200, value: reference, autocomplete: "off" })),
-      field(gettext("Last day, if it expires"), el("input", { type: "date", max: "2199-12-31", value: expireTime && localDate(epoch(expireTime)) })),
-      button(gettext("Remove this document"), () => row.remove()));
+      field(
+        gettext("Number or place"),
+        el("input", { required: true, maxlength: 200, value: reference, autocomplete: "off" }),
+      ),
+      field(
+        gettext("Last day, if it expires"),
+        el("input", { type: "date", max: "2199-12-31", value: expireTime && localDate(epoch(expireTime)) }),
+      ),
+      button(gettext("Remove this document"), () => row.remove()),
+    );
     rows.append(row);
   }
 
   async function addRequired() {
-    const { policy } = await ask("OversightService/GetPolicy"), known = new Set((admission?.documents ?? []).map(({ kind }) => kind));
+    const { policy } = await ask("OversightService/GetPolicy"),
+      known = new Set((admission?.documents ?? []).map(({ kind }) => kind));
     for (const kind of policy.couriers?.admission?.documents ?? []) if (!known.has(kind)) add({ kind });
   }
 
@@ -160,7 +320,13 @@ export function documents({ admission }) {
     return { kind: kindOf(kind), reference: reference.trim(), ...(day && { expireTime: timestamp(typedDayEnd(day)) }) };
   };
   return {
-    controls: [rows, button(gettext("Add a document"), () => { add(); rows.lastChild.querySelector("input").focus(); })],
+    controls: [
+      rows,
+      button(gettext("Add a document"), () => {
+        add();
+        rows.lastChild.querySelector("input").focus();
+      }),
+    ],
     values: () => ({ documents: [...rows.children].map(read) }),
   };
 }

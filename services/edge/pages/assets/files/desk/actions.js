@@ -1,75 +1,197 @@
 // What an operator can do to jobs, couriers, clients, accounts and zones, and the usual reasons.
 import { openAction } from "/assets/desk/action_dialog.js";
-import { adjustment, assignment, completion, delay, documents, fault, handover, limits, notice, pause, refund, settlement, stop } from "/assets/desk/action_fields.js";
+import {
+  adjustment,
+  assignment,
+  completion,
+  delay,
+  documents,
+  fault,
+  handover,
+  limits,
+  notice,
+  pause,
+  refund,
+  settlement,
+  stop,
+} from "/assets/desk/action_fields.js";
 import { numberOf } from "/assets/desk/board.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
-const TAKEN = ["ASSIGNED", "AT_PICKUP"], WAITING = ["QUEUED", "OFFERED"], OPEN = ["SCHEDULED", ...WAITING, ...TAKEN, "PICKED_UP"], ENDED = ["COMPLETED", "CANCELLED", "FAILED"];
+const TAKEN = ["ASSIGNED", "AT_PICKUP"],
+  WAITING = ["QUEUED", "OFFERED"],
+  OPEN = ["SCHEDULED", ...WAITING, ...TAKEN, "PICKED_UP"],
+  ENDED = ["COMPLETED", "CANCELLED", "FAILED"];
 
 /** The states of jobs that wait for a courier, as the server names them. */
 export const WITHOUT_COURIER = ["SCHEDULED", ...WAITING].map((state) => `JOB_STATE_${state}`);
 
-const someIn = (states) => ({ jobs }) => jobs.some(({ state }) => states.includes(state.replace("JOB_STATE_", "")));
+const someIn =
+  (states) =>
+  ({ jobs }) =>
+    jobs.some(({ state }) => states.includes(state.replace("JOB_STATE_", "")));
 const someReserved = ({ jobs }) => jobs.some(({ reservation }) => reservation?.agreeTime);
 const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(about);
 
 /** Whether ListCandidates compares couriers for a job. */
 export const hasCandidates = (job) => oneIn([...WAITING, ...TAKEN])({ jobs: [job] });
 
-const CLIENT_ASKED = gettext("The client asked for it"), COURIER_ASKED = gettext("The courier asked for it"), NO_CONTACT = gettext("The courier cannot be reached");
-const BREAKDOWN = gettext("The vehicle has broken down"), MISTAKE = gettext("It was entered by mistake"), NO_COURIER = gettext("No courier is available");
-const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED], CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
+const CLIENT_ASKED = gettext("The client asked for it"),
+  COURIER_ASKED = gettext("The courier asked for it"),
+  NO_CONTACT = gettext("The courier cannot be reached");
+const BREAKDOWN = gettext("The vehicle has broken down"),
+  MISTAKE = gettext("It was entered by mistake"),
+  NO_COURIER = gettext("No courier is available");
+const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED],
+  CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
 // By kind of intervention: its name, when it is possible, the form's other fields, and the usual reasons. Those with a
 // method of their own concern one person or zone. The others go through BatchIntervene, which has a preview.
 const CHOICES_OF_COURIER = {
   ASSIGN_JOB: { name: gettext("Assign to a courier"), possible: someIn(WAITING), fields: assignment, reasons: CHOICE },
-  RESERVE_JOB: { name: gettext("Reserve for a courier"), kind: "ASSIGN_JOB", possible: (about) => someIn(["SCHEDULED"])(about) && !someReserved(about) && !someIn(WAITING)(about), fields: assignment, reasons: CHOICE },
-  REASSIGN_JOB: { name: gettext("Give to another courier"), possible: (about) => someIn(TAKEN)(about) || someReserved(about), fields: assignment, reasons: [...CHOICE, NO_CONTACT] },
-  HAND_OVER_JOB: { name: gettext("Hand over to another courier"), possible: someIn(["PICKED_UP"]), fields: handover, reasons: [BREAKDOWN, COURIER_ASKED] },
+  RESERVE_JOB: {
+    name: gettext("Reserve for a courier"),
+    kind: "ASSIGN_JOB",
+    possible: (about) => someIn(["SCHEDULED"])(about) && !someReserved(about) && !someIn(WAITING)(about),
+    fields: assignment,
+    reasons: CHOICE,
+  },
+  REASSIGN_JOB: {
+    name: gettext("Give to another courier"),
+    possible: (about) => someIn(TAKEN)(about) || someReserved(about),
+    fields: assignment,
+    reasons: [...CHOICE, NO_CONTACT],
+  },
+  HAND_OVER_JOB: {
+    name: gettext("Hand over to another courier"),
+    possible: someIn(["PICKED_UP"]),
+    fields: handover,
+    reasons: [BREAKDOWN, COURIER_ASKED],
+  },
 };
 const JOB_ACTIONS = {
   ...CHOICES_OF_COURIER,
-  UNASSIGN_JOB: { name: gettext("Return to the queue"), possible: someIn(["OFFERED", ...TAKEN]), reasons: [COURIER_ASKED, NO_CONTACT, BREAKDOWN] },
-  END_RESERVATION: { name: gettext("End the reservation"), kind: "UNASSIGN_JOB", possible: (about) => someReserved(about) && !someIn(["OFFERED", ...TAKEN])(about), reasons: [COURIER_ASKED, NO_CONTACT] },
-  RETRY_MATCHING: { name: gettext("Try all couriers again"), possible: someIn(["QUEUED"]), reasons: [gettext("It has waited too long")] },
+  UNASSIGN_JOB: {
+    name: gettext("Return to the queue"),
+    possible: someIn(["OFFERED", ...TAKEN]),
+    reasons: [COURIER_ASKED, NO_CONTACT, BREAKDOWN],
+  },
+  END_RESERVATION: {
+    name: gettext("End the reservation"),
+    kind: "UNASSIGN_JOB",
+    possible: (about) => someReserved(about) && !someIn(["OFFERED", ...TAKEN])(about),
+    reasons: [COURIER_ASKED, NO_CONTACT],
+  },
+  RETRY_MATCHING: {
+    name: gettext("Try all couriers again"),
+    possible: someIn(["QUEUED"]),
+    reasons: [gettext("It has waited too long")],
+  },
   REQUEUE_JOB: { name: gettext("Queue again"), possible: someIn(["EXPIRED"]), fields: delay, reasons: [CLIENT_ASKED] },
-  CHANGE_STOP: { name: gettext("Correct a stop"), possible: oneIn(OPEN), fields: stop, reasons: [gettext("The address was wrong"), CLIENT_ASKED] },
+  CHANGE_STOP: {
+    name: gettext("Correct a stop"),
+    possible: oneIn(OPEN),
+    fields: stop,
+    reasons: [gettext("The address was wrong"), CLIENT_ASKED],
+  },
   COMPLETE_JOB: {
-    name: gettext("Complete for the courier"), fields: completion, reasons: [gettext("The courier’s phone is dead"), gettext("The recipient has confirmed it")],
-    possible: (about) => oneIn([...TAKEN, "PICKED_UP"])(about) || (oneIn(["FAILED"])(about) && about.jobs[0].endedBy === "ACTOR_RULE"),
+    name: gettext("Complete for the courier"),
+    fields: completion,
+    reasons: [gettext("The courier’s phone is dead"), gettext("The recipient has confirmed it")],
+    possible: (about) =>
+      oneIn([...TAKEN, "PICKED_UP"])(about) || (oneIn(["FAILED"])(about) && about.jobs[0].endedBy === "ACTOR_RULE"),
   },
   CANCEL_JOB: { name: gettext("Cancel the job"), possible: oneIn(OPEN), fields: fault, reasons: CANCELLING },
-  CANCEL_JOBS: { name: gettext("Cancel the jobs"), kind: "CANCEL_JOB", possible: (about) => about.jobs.length > 1 && someIn(OPEN)(about), fields: fault, reasons: CANCELLING },
-  REFUND: { name: gettext("Refund the client"), possible: someIn(ENDED), fields: refund, reasons: [gettext("It came too late"), gettext("The goods were damaged")] },
+  CANCEL_JOBS: {
+    name: gettext("Cancel the jobs"),
+    kind: "CANCEL_JOB",
+    possible: (about) => about.jobs.length > 1 && someIn(OPEN)(about),
+    fields: fault,
+    reasons: CANCELLING,
+  },
+  REFUND: {
+    name: gettext("Refund the client"),
+    possible: someIn(ENDED),
+    fields: refund,
+    reasons: [gettext("It came too late"), gettext("The goods were damaged")],
+  },
 };
-const ADMIT_COURIER = { name: gettext("Admit"), method: "AdmitCourier", fields: documents, reasons: [gettext("The documents are checked")] };
+const ADMIT_COURIER = {
+  name: gettext("Admit"),
+  method: "AdmitCourier",
+  fields: documents,
+  reasons: [gettext("The documents are checked")],
+};
 const SEND_NOTICE = { name: gettext("Send a notice"), fields: notice, reasons: [gettext("Information for the shift")] };
 const END_SHIFT = { name: gettext("End the shift"), reasons: [COURIER_ASKED, NO_CONTACT] };
 const COURIER_ACTIONS = {
   SEND_NOTICE,
-  ADJUST_PAY: { name: gettext("Pay more"), fields: adjustment, reasons: [gettext("A long wait"), gettext("Additional work")] },
+  ADJUST_PAY: {
+    name: gettext("Pay more"),
+    fields: adjustment,
+    reasons: [gettext("A long wait"), gettext("Additional work")],
+  },
   END_SHIFT: { ...END_SHIFT, possible: ({ courier }) => courier.state !== "COURIER_STATE_OFFLINE" },
   ADMIT_COURIER: { ...ADMIT_COURIER, possible: ({ admission }) => !admission },
-  REPLACE_DOCUMENTS: { ...ADMIT_COURIER, name: gettext("Replace the documents"), possible: ({ admission }) => admission },
-  SUSPEND_ADMISSION: { name: gettext("Suspend the admission"), method: "SuspendAdmission", possible: ({ admission }) => admission, effect: gettext("A reviewer decides. Until then, nothing changes for the courier.") },
+  REPLACE_DOCUMENTS: {
+    ...ADMIT_COURIER,
+    name: gettext("Replace the documents"),
+    possible: ({ admission }) => admission,
+  },
+  SUSPEND_ADMISSION: {
+    name: gettext("Suspend the admission"),
+    method: "SuspendAdmission",
+    possible: ({ admission }) => admission,
+    effect: gettext("A reviewer decides. Until then, nothing changes for the courier."),
+  },
 };
 const GROUP_ACTIONS = { SEND_NOTICE, END_SHIFT: { ...END_SHIFT, name: gettext("End the shifts") } };
 const CLIENT_ACTIONS = {
-  SET_LIMITS: { name: gettext("Change the limits"), method: "SetClientLimits", fields: limits, reasons: [CLIENT_ASKED] },
-  RESET_LIMITS: { name: gettext("Use the policy’s limits"), method: "SetClientLimits", possible: ({ status }) => Object.keys(status.ownLimits ?? {}).length, fields: () => ({ controls: [], values: () => ({ resetLimits: true }) }) },
+  SET_LIMITS: {
+    name: gettext("Change the limits"),
+    method: "SetClientLimits",
+    fields: limits,
+    reasons: [CLIENT_ASKED],
+  },
+  RESET_LIMITS: {
+    name: gettext("Use the policy’s limits"),
+    method: "SetClientLimits",
+    possible: ({ status }) => Object.keys(status.ownLimits ?? {}).length,
+    fields: () => ({ controls: [], values: () => ({ resetLimits: true }) }),
+  },
 };
 const isOpen = ({ account }) => account.balance?.minorUnits;
 const ACCOUNT_ACTIONS = {
-  SETTLE: { name: gettext("Record a payment"), method: "SettleAccount", possible: isOpen, fields: () => settlement(false), reasons: [gettext("Paid by bank transfer"), gettext("Paid in cash")] },
+  SETTLE: {
+    name: gettext("Record a payment"),
+    method: "SettleAccount",
+    possible: isOpen,
+    fields: () => settlement(false),
+    reasons: [gettext("Paid by bank transfer"), gettext("Paid in cash")],
+  },
   RELEASE: { name: gettext("Write off"), method: "SettleAccount", possible: isOpen, fields: () => settlement(true) },
 };
 const ZONE_ACTIONS = {
-  PAUSE_INTAKE: { name: gettext("Pause new jobs"), method: "PauseIntake", fields: pause, reasons: [gettext("Bad weather"), NO_COURIER] },
-  RESUME_INTAKE: { name: gettext("Accept new jobs again"), method: "ResumeIntake", possible: (about) => about.pause, reasons: [gettext("The problem is over")] },
-  CANCEL_JOB: { name: gettext("Cancel waiting jobs"), possible: ({ waiting }) => waiting, fields: fault, reasons: [NO_COURIER] },
+  PAUSE_INTAKE: {
+    name: gettext("Pause new jobs"),
+    method: "PauseIntake",
+    fields: pause,
+    reasons: [gettext("Bad weather"), NO_COURIER],
+  },
+  RESUME_INTAKE: {
+    name: gettext("Accept new jobs again"),
+    method: "ResumeIntake",
+    possible: (about) => about.pause,
+    reasons: [gettext("The problem is over")],
+  },
+  CANCEL_JOB: {
+    name: gettext("Cancel waiting jobs"),
+    possible: ({ waiting }) => waiting,
+    fields: fault,
+    reasons: [NO_COURIER],
+  },
 };
 
 /** Return the actions for a subject, and the fields that name it in a batch and in a single call. */
@@ -85,20 +207,31 @@ function actionsOf({ jobs, courier, couriers, zone, client, account }) {
 /** Return the actions that are possible now, each with the function that opens its dialog. */
 function possibleActions(about, only = null) {
   const [actions, many, single] = actionsOf(about);
-  return Object.entries(only ?? actions).filter(([, { possible }]) => !possible || possible(about))
-    .map(([kind, action]) => ({ kind, ...action, open: () => openAction({ kind, ...action, subject: action.method ? single : many }, about) }));
+  return Object.entries(only ?? actions)
+    .filter(([, { possible }]) => !possible || possible(about))
+    .map(([kind, action]) => ({
+      kind,
+      ...action,
+      open: () => openAction({ kind, ...action, subject: action.method ? single : many }, about),
+    }));
 }
 
 /** Return the buttons for a subject.
  *
  * ``about``: its `title`, and {jobs}, {courier, admission}, {couriers}, {client, status}, {account} or {zone, pause, waiting}. */
-export const actionButtons = (about) => possibleActions(about).map(({ kind, name, open }) => button(name, open, { class: kind === "CANCEL_JOB" ? "small danger" : "small" }));
+export const actionButtons = (about) =>
+  possibleActions(about).map(({ kind, name, open }) =>
+    button(name, open, { class: kind === "CANCEL_JOB" ? "small danger" : "small" }),
+  );
 
 /** Ask for the confirmation that a job goes to a courier, in the way that its state allows. */
 export async function giveJob(jobId, courierId) {
   try {
-    const { job } = await ask("JobService/GetJob", { jobId }), [action] = possibleActions({ title: numberOf(job), jobs: [job], courierId }, CHOICES_OF_COURIER);
+    const { job } = await ask("JobService/GetJob", { jobId }),
+      [action] = possibleActions({ title: numberOf(job), jobs: [job], courierId }, CHOICES_OF_COURIER);
     if (action) action.open();
     else toast(gettext("Job {job} has ended.", { job: numberOf(job) }));
-  } catch (problem) { toast(problem.message); }
+  } catch (problem) {
+    toast(problem.message);
+  }
 }

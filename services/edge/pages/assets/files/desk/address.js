@@ -6,7 +6,8 @@ const listeners = [];
 
 /** Return {kind, id} of what the address names, or null. */
 export function chosen() {
-  const parameters = new URLSearchParams(location.search), kind = KINDS.find((name) => parameters.get(name));
+  const parameters = new URLSearchParams(location.search),
+    kind = KINDS.find((name) => parameters.get(name));
   return kind ? { kind, id: parameters.get(kind) } : null;
 }
 

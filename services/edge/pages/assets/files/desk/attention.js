@@ -6,10 +6,17 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 
 // By kind of item: its name, what its subject is, and its tone.
 const KINDS = {
-  stale_rounds: [gettext("no matching rounds"), "", "bad"], quarantined: [gettext("set aside after an error"), "", "bad"], alert: [gettext("firing alert"), "", "bad"],
-  lost_contact: [gettext("no contact"), "job", "bad"], stuck_job: [gettext("stuck"), "job", "bad"], late_job: [gettext("late"), "job", "bad"], long_wait: [gettext("long wait"), "job", "warn"],
-  router_down: [gettext("router down or slow"), "", "warn"], review_due: [gettext("review due"), "review", "warn"],
-  postponed_erasure: [gettext("erasure that waits"), "account", "warn"], stale_position: [gettext("no position"), "courier", "warn"],
+  stale_rounds: [gettext("no matching rounds"), "", "bad"],
+  quarantined: [gettext("set aside after an error"), "", "bad"],
+  alert: [gettext("firing alert"), "", "bad"],
+  lost_contact: [gettext("no contact"), "job", "bad"],
+  stuck_job: [gettext("stuck"), "job", "bad"],
+  late_job: [gettext("late"), "job", "bad"],
+  long_wait: [gettext("long wait"), "job", "warn"],
+  router_down: [gettext("router down or slow"), "", "warn"],
+  review_due: [gettext("review due"), "review", "warn"],
+  postponed_erasure: [gettext("erasure that waits"), "account", "warn"],
+  stale_position: [gettext("no position"), "courier", "warn"],
 };
 const TITLE = document.title;
 
@@ -18,17 +25,31 @@ const total = (counts) => Object.values(counts).reduce((all, count) => all + cou
 /** Return {name, tone, target} of an item. ``target``: what it is about, or null. An alert can name a job or a courier. */
 export function describeNeed({ kind, subject, job, courier }) {
   const [name, about, tone] = KINDS[kind] ?? [words(kind), "", "warn"];
-  const target = about ? { kind: about, id: subject } : job ? { kind: "job", id: job } : courier ? { kind: "courier", id: courier } : null;
+  const target = about
+    ? { kind: about, id: subject }
+    : job
+      ? { kind: "job", id: job }
+      : courier
+        ? { kind: "courier", id: courier }
+        : null;
   return { name, tone, target };
 }
 
 /** Return how the market is: [sentence, tone]. */
 function stateOf({ jobs, couriers, accepting, attention }) {
-  const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0), count = total(attention);
+  const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0),
+    count = total(attention);
   if (!accepting) return [gettext("the market accepts no calls"), "bad"];
-  if (waiting && !total(couriers)) return [ngettext("{count} job waits, and no courier is online", "{count} jobs wait, and no courier is online", waiting), "bad"];
+  if (waiting && !total(couriers))
+    return [
+      ngettext("{count} job waits, and no courier is online", "{count} jobs wait, and no courier is online", waiting),
+      "bad",
+    ];
   if (!count) return [gettext("no problems"), "good"];
-  return [ngettext("{count} thing needs attention", "{count} things need attention", count), Object.keys(attention).some((kind) => KINDS[kind]?.[2] === "bad") ? "bad" : "warn"];
+  return [
+    ngettext("{count} thing needs attention", "{count} things need attention", count),
+    Object.keys(attention).some((kind) => KINDS[kind]?.[2] === "bad") ? "bad" : "warn",
+  ];
 }
 
 /** Show the state in the bar, and in the title of the page, which operators see from other tabs of the browser. */

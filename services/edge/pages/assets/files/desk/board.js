@@ -4,33 +4,61 @@ import { button, el } from "/assets/shared/elements.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-const PAGE = 50, MOST = 500;
+const PAGE = 50,
+  MOST = 500;
 
 /** ``jobs``: by id. ``needs``: the items that need attention. ``size``: the most jobs of a group, and the most couriers. */
-export const board = { groups: [], couriers: [], couriersOnline: 0, jobs: new Map(), needs: [], size: PAGE, isLoaded: false };
+export const board = {
+  groups: [],
+  couriers: [],
+  couriersOnline: 0,
+  jobs: new Map(),
+  needs: [],
+  size: PAGE,
+  isLoaded: false,
+};
 
-const names = new Map(), listeners = [];
-let watching = null, isWanted = false;
+const names = new Map(),
+  listeners = [];
+let watching = null,
+  isWanted = false;
 
 /** Remember the names in profiles. */
-export const learnNames = (profiles) => { for (const { personId, displayName } of profiles) names.set(personId, displayName); };
+export const learnNames = (profiles) => {
+  for (const { personId, displayName } of profiles) names.set(personId, displayName);
+};
 
 /** Ask for the names of those people that are not known yet. */
-export const loadNames = (ids) => Promise.all([...new Set(ids)].filter((id) => id && !names.has(id))
-  .map((personId) => ask("PeopleService/GetProfile", { personId }).then(({ profile }) => learnNames([profile]), () => {}))); // the id is enough
+export const loadNames = (ids) =>
+  Promise.all(
+    [...new Set(ids)]
+      .filter((id) => id && !names.has(id))
+      .map((personId) =>
+        ask("PeopleService/GetProfile", { personId }).then(
+          ({ profile }) => learnNames([profile]),
+          () => {},
+        ),
+      ),
+  ); // the id is enough
 
 export const nameOf = (personId) => names.get(personId) || personId;
 export const clientOf = (job) => job.clientName || nameOf(job.clientId);
 /** The first part of an address, without district and city. */
-export const shortName = (place) => (place.label ? place.label.replace(/^((?:\d+\w?, )?[^,]+(?:, \d{1,4}\w?(?=,|$))?),.*/, "$1") : placeName(place));
+export const shortName = (place) =>
+  place.label ? place.label.replace(/^((?:\d+\w?, )?[^,]+(?:, \d{1,4}\w?(?=,|$))?),.*/, "$1") : placeName(place);
 export const numberOf = (job) => (job.number ? `#${job.number}` : job.jobId);
 
 /** Run ``changed()`` whenever the board changes. */
-export const onBoard = (changed) => { listeners.push(changed); };
-const notify = () => { for (const changed of listeners) changed(); };
+export const onBoard = (changed) => {
+  listeners.push(changed);
+};
+const notify = () => {
+  for (const changed of listeners) changed();
+};
 
 export function setNeeds(needs) {
-  const key = (items) => items.map(({ id }) => id).join(), isSame = key(needs) === key(board.needs);
+  const key = (items) => items.map(({ id }) => id).join(),
+    isSame = key(needs) === key(board.needs);
   board.needs = needs;
   if (!isSame) notify();
 }
@@ -38,16 +66,30 @@ export function setNeeds(needs) {
 async function watch(signal) {
   while (!signal.aborted) {
     try {
-      for await (const { groups, couriers = [], couriersOnline = 0, jobs = [], profiles = [] } of stream("OperationsService/WatchBoard", { pageSize: board.size }, signal)) {
+      for await (const { groups, couriers = [], couriersOnline = 0, jobs = [], profiles = [] } of stream(
+        "OperationsService/WatchBoard",
+        { pageSize: board.size },
+        signal,
+      )) {
         if (signal.aborted) return;
         learnNames(profiles);
-        Object.assign(board, { groups, couriers, couriersOnline, jobs: new Map(jobs.map((job) => [job.jobId, job])), isLoaded: true });
+        Object.assign(board, {
+          groups,
+          couriers,
+          couriersOnline,
+          jobs: new Map(jobs.map((job) => [job.jobId, job])),
+          isLoaded: true,
+        });
         delete document.body.dataset.stale;
         notify();
       }
-    } catch { /* the page shows that its lists are old */ }
+    } catch {
+      /* the page shows that its lists are old */
+    }
     if (!signal.aborted) document.body.dataset.stale = "";
-    await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); });
+    await new Promise((resolve) => {
+      setTimeout(resolve, RETRY_MS);
+    });
   }
 }
 
@@ -66,28 +108,52 @@ export function followBoard(isShown) {
 }
 
 /** Create what ends a list that has more rows: a button, or the advice to search. */
-export const showMore = () => (board.size >= MOST ? el("p", { class: "quiet" }, gettext("Search to find the others."))
-  : button(gettext("Show more"), () => { board.size = Math.min(board.size * 3, MOST); refreshBoard(); }, { class: "plain" }));
+export const showMore = () =>
+  board.size >= MOST
+    ? el("p", { class: "quiet" }, gettext("Search to find the others."))
+    : button(
+        gettext("Show more"),
+        () => {
+          board.size = Math.min(board.size * 3, MOST);
+          refreshBoard();
+        },
+        { class: "plain" },
+      );
 
 /** Return {place, time} of a stop in a courier's plan. */
 export function stopOf({ kind, number: stop, expectedTime }, { spec, courier = {} }) {
   if (kind === "STOP_KIND_PICKUP") return { place: spec.pickup, time: courier.expectedPickupTime ?? expectedTime };
   if (kind === "STOP_KIND_DROPOFF") return { place: spec.dropoff, time: courier.expectedDropoffTime ?? expectedTime };
-  return { place: spec.stops[stop - 1].place, time: courier.expectedStopTimes?.at(stop - 1 - spec.stops.length) ?? expectedTime };
+  return {
+    place: spec.stops[stop - 1].place,
+    time: courier.expectedStopTimes?.at(stop - 1 - spec.stops.length) ?? expectedTime,
+  };
 }
 
 const COURIER_STATES = {
-  OFFLINE: [gettext("offline"), ""], FREE: [gettext("free"), "good"], OFFERED: [gettext("has an offer"), "offered"],
-  TO_PICKUP: [gettext("en route to pickup"), "info"], AT_PICKUP: [gettext("at the pickup"), "info"], WITH_JOB: [gettext("on job"), "info"],
+  OFFLINE: [gettext("offline"), ""],
+  FREE: [gettext("free"), "good"],
+  OFFERED: [gettext("has an offer"), "offered"],
+  TO_PICKUP: [gettext("en route to pickup"), "info"],
+  AT_PICKUP: [gettext("at the pickup"), "info"],
+  WITH_JOB: [gettext("on job"), "info"],
 };
 
 /** Return [text, tone] of a courier with their live position. */
-export const courierState = ({ courier, livePosition }) => (livePosition?.stale ? [gettext("no position"), "bad"] : COURIER_STATES[courier.state.replace("COURIER_STATE_", "")]);
+export const courierState = ({ courier, livePosition }) =>
+  livePosition?.stale ? [gettext("no position"), "bad"] : COURIER_STATES[courier.state.replace("COURIER_STATE_", "")];
 
 /** Two letters that stand for a courier on the map and in the list: "Courier 12" is 12. */
 export function initialsOf(personId) {
-  const name = nameOf(personId), parts = name.split(/[\s._@-]+/).filter(Boolean).map((part) => [...part]);
-  return /\d{1,3}$/.exec(name)?.[0] ?? (parts.length > 1 ? parts[0][0] + parts.at(-1)[0] : [...name].slice(0, 2).join("")).toUpperCase();
+  const name = nameOf(personId),
+    parts = name
+      .split(/[\s._@-]+/)
+      .filter(Boolean)
+      .map((part) => [...part]);
+  return (
+    /\d{1,3}$/.exec(name)?.[0] ??
+    (parts.length > 1 ? parts[0][0] + parts.at(-1)[0] : [...name].slice(0, 2).join("")).toUpperCase()
+  );
 }
 
 document.addEventListener("visibilitychange", refreshBoard);

@@ -1,7 +1,18 @@
 // The couriers, each with their stops in order. A job that is dropped on a courier goes to them.
 import { giveJob } from "/assets/desk/actions.js";
 import { chosenId, linkTo } from "/assets/desk/address.js";
-import { board, courierState, initialsOf, learnNames, nameOf, numberOf, onBoard, shortName, showMore, stopOf } from "/assets/desk/board.js";
+import {
+  board,
+  courierState,
+  initialsOf,
+  learnNames,
+  nameOf,
+  numberOf,
+  onBoard,
+  shortName,
+  showMore,
+  stopOf,
+} from "/assets/desk/board.js";
 import { DRAGGED } from "/assets/desk/job_list.js";
 import { openInvitation } from "/assets/desk/people.js";
 import { ask } from "/assets/shared/calls.js";
@@ -9,83 +20,170 @@ import { $, button, el, icon, showItems } from "/assets/shared/elements.js";
 import { number, shortTime, vehicleName } from "/assets/shared/formats.js";
 import { gettext, locale, ngettext } from "/assets/shared/language.js";
 
-const RELOAD_MS = 60_000, LISTED = 100;
-const ACTS = { STOP_KIND_PICKUP: gettext("Pick up"), STOP_KIND_DROPOFF: gettext("Drop off"), STOP_KIND_BETWEEN: gettext("Stop") };
+const RELOAD_MS = 60_000,
+  LISTED = 100;
+const ACTS = {
+  STOP_KIND_PICKUP: gettext("Pick up"),
+  STOP_KIND_DROPOFF: gettext("Drop off"),
+  STOP_KIND_BETWEEN: gettext("Stop"),
+};
 const byName = new Intl.Collator(locale, { numeric: true }).compare;
 // listed: the ids of the people who are listed as couriers. chosenOne: what the panel knows about a courier.
-let listed = [], chosenOne = null;
+let listed = [],
+  chosenOne = null;
 
 /** The attributes of an element onto which a job can be dropped for a courier. */
 export function dropTarget(courierId) {
-  const accept = (event) => { if (event.dataTransfer.types.includes(DRAGGED)) { event.preventDefault(); event.currentTarget.dataset.over = ""; } };
-  const leave = ({ currentTarget }) => { delete currentTarget.dataset.over; };
-  return { ondragenter: accept, ondragover: accept, ondragleave: leave, ondrop: (event) => { event.preventDefault(); leave(event); giveJob(event.dataTransfer.getData(DRAGGED), courierId); } };
+  const accept = (event) => {
+    if (event.dataTransfer.types.includes(DRAGGED)) {
+      event.preventDefault();
+      event.currentTarget.dataset.over = "";
+    }
+  };
+  const leave = ({ currentTarget }) => {
+    delete currentTarget.dataset.over;
+  };
+  return {
+    ondragenter: accept,
+    ondragover: accept,
+    ondragleave: leave,
+    ondrop: (event) => {
+      event.preventDefault();
+      leave(event);
+      giveJob(event.dataTransfer.getData(DRAGGED), courierId);
+    },
+  };
 }
 
 /** Return what the stops of a plan show. ``jobs``: by id. */
-export const stopItems = (plan = [], jobs = board.jobs) => plan.filter(({ jobId }) => jobs.has(jobId)).map((stop) => {
-  const job = jobs.get(stop.jobId), { place, time } = stopOf(stop, job);
-  return { jobId: job.jobId, job: numberOf(job), kind: stop.kind, place: shortName(place), time: shortTime(time), isChosen: job.jobId === chosenId("job") };
-});
+export const stopItems = (plan = [], jobs = board.jobs) =>
+  plan
+    .filter(({ jobId }) => jobs.has(jobId))
+    .map((stop) => {
+      const job = jobs.get(stop.jobId),
+        { place, time } = stopOf(stop, job);
+      return {
+        jobId: job.jobId,
+        job: numberOf(job),
+        kind: stop.kind,
+        place: shortName(place),
+        time: shortTime(time),
+        isChosen: job.jobId === chosenId("job"),
+      };
+    });
 
 /** Join the pickups that follow each other at one place. */
 function visitsOf(stops) {
   const visits = [];
   for (const stop of stops) {
     const [first] = visits.at(-1) ?? [];
-    if ([first?.kind, stop.kind].every((kind) => kind === "STOP_KIND_PICKUP") && first.place === stop.place) visits.at(-1).push(stop);
+    if ([first?.kind, stop.kind].every((kind) => kind === "STOP_KIND_PICKUP") && first.place === stop.place)
+      visits.at(-1).push(stop);
     else visits.push([stop]);
   }
   return visits;
 }
 
-export const stopList = (stops) => el("ol", { class: "steps plan" }, ...visitsOf(stops).map((visit) => {
-  const [{ job, kind, place, time }] = visit, isOne = visit.length === 1, title = isOne ? job : ngettext("{count} job", "{count} jobs", visit.length);
-  const link = linkTo(isOne ? "job" : "jobs", visit.map(({ jobId }) => jobId).join(","),
-    el("time", {}, time), el("span", { class: "unseen" }, ACTS[kind]), el("strong", { class: "number" }, title), el("span", { class: "cut" }, place));
-  link.title = `${ACTS[kind]}: ${visit.map((stop) => stop.job).join(", ")}, ${place}`;
-  return el("li", { class: `${kind === "STOP_KIND_PICKUP" ? "" : "done"} ${visit.some(({ isChosen }) => isChosen) ? "related" : ""}` }, link);
-}));
+export const stopList = (stops) =>
+  el(
+    "ol",
+    { class: "steps plan" },
+    ...visitsOf(stops).map((visit) => {
+      const [{ job, kind, place, time }] = visit,
+        isOne = visit.length === 1,
+        title = isOne ? job : ngettext("{count} job", "{count} jobs", visit.length);
+      const link = linkTo(
+        isOne ? "job" : "jobs",
+        visit.map(({ jobId }) => jobId).join(","),
+        el("time", {}, time),
+        el("span", { class: "unseen" }, ACTS[kind]),
+        el("strong", { class: "number" }, title),
+        el("span", { class: "cut" }, place),
+      );
+      link.title = `${ACTS[kind]}: ${visit.map((stop) => stop.job).join(", ")}, ${place}`;
+      return el(
+        "li",
+        {
+          class: `${kind === "STOP_KIND_PICKUP" ? "" : "done"} ${visit.some(({ isChosen }) => isChosen) ? "related" : ""}`,
+        },
+        link,
+      );
+    }),
+  );
 
 function courierItem(one) {
   const { courierId: id, profile, plan, closing } = one.courier;
   return {
-    id, name: nameOf(id), state: courierState(one), vehicle: profile ? vehicleName(profile.vehicleType) : "", closing, stops: stopItems(plan, one.jobs && new Map(one.jobs.map((job) => [job.jobId, job]))),
-    isChosen: id === chosenId("courier"), isRelated: Boolean(chosenId("job")) && (one === chosenOne || id === board.jobs.get(chosenId("job"))?.courierId),
+    id,
+    name: nameOf(id),
+    state: courierState(one),
+    vehicle: profile ? vehicleName(profile.vehicleType) : "",
+    closing,
+    stops: stopItems(plan, one.jobs && new Map(one.jobs.map((job) => [job.jobId, job]))),
+    isChosen: id === chosenId("courier"),
+    isRelated: Boolean(chosenId("job")) && (one === chosenOne || id === board.jobs.get(chosenId("job"))?.courierId),
   };
 }
 
 function courierRow({ id, name, state: [state, tone], vehicle, closing, stops, isChosen, isRelated }) {
   const facts = [state, vehicle, closing && gettext("last job")].filter(Boolean).join(" · ");
-  const link = linkTo("courier", id, el("span", { class: `pin courier ${tone || "off"}`, "aria-hidden": "true" }, initialsOf(id)), el("strong", { class: "cut" }, name), el("span", { class: `cut ${tone === "bad" ? "error" : "quiet"}` }, facts));
+  const link = linkTo(
+    "courier",
+    id,
+    el("span", { class: `pin courier ${tone || "off"}`, "aria-hidden": "true" }, initialsOf(id)),
+    el("strong", { class: "cut" }, name),
+    el("span", { class: `cut ${tone === "bad" ? "error" : "quiet"}` }, facts),
+  );
   link.className = "person";
   link.ariaCurrent = isChosen ? "true" : null;
-  return el("li", { "data-courier": id, class: isRelated && "related", ...dropTarget(id) }, el("div", {}, link, stops.length > 0 && stopList(stops)));
+  return el(
+    "li",
+    { "data-courier": id, class: isRelated && "related", ...dropTarget(id) },
+    el("div", {}, link, stops.length > 0 && stopList(stops)),
+  );
 }
 
 const count = el("span", { class: "quiet" });
-const empty = el("div", { class: "empty", hidden: true }, icon("person"), el("p", {}, gettext("No courier is online. Invite one: the link opens the courier’s page on their phone.")));
+const empty = el(
+  "div",
+  { class: "empty", hidden: true },
+  icon("person"),
+  el("p", {}, gettext("No courier is online. Invite one: the link opens the courier’s page on their phone.")),
+);
 
 /** Return the ids of the couriers that the list shows, by name: first those online. */
 export function knownCouriers() {
-  const online = board.couriers.map(({ courier }) => courier.courierId), sorted = (ids) => ids.toSorted((a, b) => byName(nameOf(a), nameOf(b)));
+  const online = board.couriers.map(({ courier }) => courier.courierId),
+    sorted = (ids) => ids.toSorted((a, b) => byName(nameOf(a), nameOf(b)));
   // If the board does not have all couriers online, nobody knows who is offline.
-  return [...sorted(online), ...(online.length < board.couriersOnline ? [] : sorted(listed.filter((id) => !online.includes(id))))];
+  return [
+    ...sorted(online),
+    ...(online.length < board.couriersOnline ? [] : sorted(listed.filter((id) => !online.includes(id)))),
+  ];
 }
 
 function draw() {
   if (!board.isLoaded || "dragging" in document.body.dataset) return;
   const online = new Map(board.couriers.map((one) => [one.courier.courierId, one]));
-  const items = knownCouriers().map((courierId) => courierItem(online.get(courierId) ?? { courier: { courierId, state: "COURIER_STATE_OFFLINE" } }));
+  const items = knownCouriers().map((courierId) =>
+    courierItem(online.get(courierId) ?? { courier: { courierId, state: "COURIER_STATE_OFFLINE" } }),
+  );
   if (chosenOne && !items.some(({ id }) => id === chosenOne.courier.courierId)) items.unshift(courierItem(chosenOne));
-  showItems($("online"), online.size < board.couriersOnline ? [...items, { id: "", more: board.size }] : items, ({ id }) => id, (item) => (item.more ? el("li", { class: "more" }, showMore()) : courierRow(item)));
+  showItems(
+    $("online"),
+    online.size < board.couriersOnline ? [...items, { id: "", more: board.size }] : items,
+    ({ id }) => id,
+    (item) => (item.more ? el("li", { class: "more" }, showMore()) : courierRow(item)),
+  );
   count.textContent = gettext("{count} online", { count: number(board.couriersOnline) });
   empty.hidden = items.length > 0;
 }
 
 /** Load the people who are listed as couriers, so that the list also has those who are offline. */
 export async function loadListedCouriers() {
-  const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "courier", pageSize: LISTED }).catch(() => ({}));
+  const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "courier", pageSize: LISTED }).catch(
+    () => ({}),
+  );
   learnNames(profiles);
   if (profiles.length) listed = profiles.map(({ personId }) => personId);
   draw();
@@ -93,12 +191,18 @@ export async function loadListedCouriers() {
 
 export function startCourierList() {
   let loadedMs = performance.now();
-  $("courier-tools").append(count, button(gettext("Invite"), () => openInvitation(), { icon: "add" }));
+  $("courier-tools").append(
+    count,
+    button(gettext("Invite"), () => openInvitation(), { icon: "add" }),
+  );
   $("courier-lists").append(empty);
   loadListedCouriers();
   onBoard(() => {
     draw();
-    if (performance.now() > loadedMs + RELOAD_MS) { loadedMs = performance.now(); loadListedCouriers(); }
+    if (performance.now() > loadedMs + RELOAD_MS) {
+      loadedMs = performance.now();
+      loadListedCouriers();
+    }
   });
 }
 

@@ -26,35 +26,55 @@ import { market } from "/assets/shared/money.js";
 // Without a token, a development server shows counts and measures. Those who may read the measures may read the feed.
 const catalogue = () => readIfAllowed("/live/catalogue");
 const viewer = await startPage(["operator", "reviewer", "researcher"], catalogue);
-const isOperator = viewer.role === "operator", seesPeople = isOperator || viewer.role === "reviewer";
+const isOperator = viewer.role === "operator",
+  seesPeople = isOperator || viewer.role === "reviewer";
 
 // By name: the title, whether the viewer has the tab, and what to do when it opens.
-const TABS = Object.fromEntries([
-  ["desk", gettext("Desk"), isOperator],
-  ["month", gettext("Month"), isOperator, () => { $("month").replaceChildren(); showMonth($("month")); }],
-  ["reviews", gettext("Reviews"), seesPeople, drawQueue],
-  ["zones", gettext("Zones"), isOperator],
-  ["map", isOperator ? gettext("Time travel") : gettext("Map"), true],
-  ["measures", gettext("Measures"), true, loadCatalogue],
-  ["policy", gettext("Policy"), isOperator, showPolicy],
-].filter(([, , isOffered]) => isOffered).map(([name, title, , open]) => [name, { link: linkTo("tab", name, title), open }]));
+const TABS = Object.fromEntries(
+  [
+    ["desk", gettext("Desk"), isOperator],
+    [
+      "month",
+      gettext("Month"),
+      isOperator,
+      () => {
+        $("month").replaceChildren();
+        showMonth($("month"));
+      },
+    ],
+    ["reviews", gettext("Reviews"), seesPeople, drawQueue],
+    ["zones", gettext("Zones"), isOperator],
+    ["map", isOperator ? gettext("Time travel") : gettext("Map"), true],
+    ["measures", gettext("Measures"), true, loadCatalogue],
+    ["policy", gettext("Policy"), isOperator, showPolicy],
+  ]
+    .filter(([, , isOffered]) => isOffered)
+    .map(([name, title, , open]) => [name, { link: linkTo("tab", name, title), open }]),
+);
 const reviewCount = badge("", "warn");
-let tab = "", present = null, shown = null;
+let tab = "",
+  present = null,
+  shown = null;
 
 async function loadCatalogue() {
-  useCatalogue(await catalogue() ?? []);
+  useCatalogue((await catalogue()) ?? []);
   draw();
 }
 
 function showTab(target) {
-  const wanted = target?.kind === "tab" ? target.id : { review: "reviews" }[target?.kind], next = Object.hasOwn(TABS, wanted) ? wanted : Object.keys(TABS)[0];
+  const wanted = target?.kind === "tab" ? target.id : { review: "reviews" }[target?.kind],
+    next = Object.hasOwn(TABS, wanted) ? wanted : Object.keys(TABS)[0];
   if (next === tab) return;
   tab = document.body.dataset.tab = next;
-  for (const part of document.querySelectorAll("[data-tabs]")) part.hidden = !part.dataset.tabs.split(" ").includes(tab);
+  for (const part of document.querySelectorAll("[data-tabs]"))
+    part.hidden = !part.dataset.tabs.split(" ").includes(tab);
   for (const [name, { link }] of Object.entries(TABS)) link.ariaCurrent = name === tab ? "page" : null;
   leavePast();
   shown = present;
-  if (isOperator) { followBoard(tab === "desk"); editZones(tab === "zones"); }
+  if (isOperator) {
+    followBoard(tab === "desk");
+    editZones(tab === "zones");
+  }
   TABS[tab].open?.();
   draw();
 }
@@ -80,24 +100,43 @@ function showPresent(picture) {
   showAttention(picture);
   if (seesPeople) showReviews(picture);
   notePresent(picture.time);
-  if (!inPast()) { shown = picture; draw(); }
+  if (!inPast()) {
+    shown = picture;
+    draw();
+  }
 }
 
 function startDispatching() {
   const newOrder = () => openOrderForm({ onPlaced: refreshBoard });
-  $("order-buttons").append(button(gettext("New order"), newOrder, { icon: "add", class: "primary" }), button(gettext("Import"), () => openImport({ onImported: refreshBoard }), { icon: "upload" }));
+  $("order-buttons").append(
+    button(gettext("New order"), newOrder, { icon: "add", class: "primary" }),
+    button(gettext("Import"), () => openImport({ onImported: refreshBoard }), { icon: "upload" }),
+  );
   startSearch();
   startJobList();
   startCourierList();
   startPolicies();
-  startTimeTravel((picture) => { shown = picture; draw(); });
+  startTimeTravel((picture) => {
+    shown = picture;
+    draw();
+  });
   startPanel();
 }
 
 followBoard(isOperator);
 // Times and amounts need the market's time zone and currency, which the first picture has.
 await new Promise((resolve) => {
-  feed(inMarket("/live/feed"), { shapes: (shapes) => map.addShapes(shapes), picture: (picture) => { showPresent(picture); resolve(); } }, showLostServer);
+  feed(
+    inMarket("/live/feed"),
+    {
+      shapes: (shapes) => map.addShapes(shapes),
+      picture: (picture) => {
+        showPresent(picture);
+        resolve();
+      },
+    },
+    showLostServer,
+  );
 });
 $("tabs").append(...Object.values(TABS).map(({ link }) => link));
 TABS.reviews?.link.append(reviewCount);

@@ -8,13 +8,20 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 
 const TITLES = {
-  ATTENTION: gettext("Needs attention"), LATE: gettext("Late"), WAITING: gettext("Waiting"), OFFERED: gettext("Offered"), EN_ROUTE: gettext("En route"),
-  SCHEDULED: gettext("Scheduled"), DONE: gettext("Done"),
+  ATTENTION: gettext("Needs attention"),
+  LATE: gettext("Late"),
+  WAITING: gettext("Waiting"),
+  OFFERED: gettext("Offered"),
+  EN_ROUTE: gettext("En route"),
+  SCHEDULED: gettext("Scheduled"),
+  DONE: gettext("Done"),
 };
 // The type under which a dragged job carries its id.
 export const DRAGGED = "application/x-gig-job";
 
-const isLate = ({ promiseTime, courier, endTime }) => promiseTime && epoch(promiseTime) < Math.max(epoch(endTime ?? courier?.expectedDropoffTime) || 0, endTime ? 0 : market.time);
+const isLate = ({ promiseTime, courier, endTime }) =>
+  promiseTime &&
+  epoch(promiseTime) < Math.max(epoch(endTime ?? courier?.expectedDropoffTime) || 0, endTime ? 0 : market.time);
 
 /** The time that matters in a job's row: its end, the pickup of a scheduled job, or its promise. */
 function timeOf({ state, spec, promiseTime, endTime }) {
@@ -27,28 +34,82 @@ function timeOf({ state, spec, promiseTime, endTime }) {
 export function jobItem(job, label = null) {
   const isUnusual = job.endTime && job.state !== "JOB_STATE_COMPLETED";
   return {
-    id: job.jobId, number: numberOf(job), client: clientOf(job), courier: job.courierId ? nameOf(job.courierId) : "", label: label ?? (isUnusual ? jobState(job.state) : null),
-    from: shortName(job.spec.pickup), to: shortName(job.spec.dropoff), stops: job.spec.stops?.length ?? 0, time: timeOf(job), eta: shortTime(job.courier?.expectedDropoffTime), isLate: Boolean(isLate(job)), isOpen: !job.endTime,
-    isChosen: job.jobId === chosenId("job"), isRelated: Boolean(job.courierId) && !job.endTime && job.courierId === chosenId("courier"),
+    id: job.jobId,
+    number: numberOf(job),
+    client: clientOf(job),
+    courier: job.courierId ? nameOf(job.courierId) : "",
+    label: label ?? (isUnusual ? jobState(job.state) : null),
+    from: shortName(job.spec.pickup),
+    to: shortName(job.spec.dropoff),
+    stops: job.spec.stops?.length ?? 0,
+    time: timeOf(job),
+    eta: shortTime(job.courier?.expectedDropoffTime),
+    isLate: Boolean(isLate(job)),
+    isOpen: !job.endTime,
+    isChosen: job.jobId === chosenId("job"),
+    isRelated: Boolean(job.courierId) && !job.endTime && job.courierId === chosenId("courier"),
   };
 }
 
-export function jobRow({ id, number: title, client, courier, label, from, to, stops, time, eta, isLate: late, isOpen, isChosen, isRelated }) {
-  const origin = [client, from, stops && ngettext("{count} more stop", "{count} more stops", stops)].filter(Boolean).join(" · ");
-  const link = linkTo("job", id,
-    el("span", { class: "line" }, el("strong", { class: "number" }, title), el("span", { class: "cut" }, to), el("time", { class: late && !eta ? "error" : "quiet" }, time)),
+export function jobRow({
+  id,
+  number: title,
+  client,
+  courier,
+  label,
+  from,
+  to,
+  stops,
+  time,
+  eta,
+  isLate: late,
+  isOpen,
+  isChosen,
+  isRelated,
+}) {
+  const origin = [client, from, stops && ngettext("{count} more stop", "{count} more stops", stops)]
+    .filter(Boolean)
+    .join(" · ");
+  const link = linkTo(
+    "job",
+    id,
+    el(
+      "span",
+      { class: "line" },
+      el("strong", { class: "number" }, title),
+      el("span", { class: "cut" }, to),
+      el("time", { class: late && !eta ? "error" : "quiet" }, time),
+    ),
     el("span", { class: "line" }, el("span", { class: "cut quiet" }, origin), label && badge(...label)),
-    courier && el("span", { class: "line" }, el("span", { class: "cut carrier" }, icon("person"), courier), eta && el("time", { class: late ? "error" : "" }, gettext("ETA {time}", { time: eta }))));
+    courier &&
+      el(
+        "span",
+        { class: "line" },
+        el("span", { class: "cut carrier" }, icon("person"), courier),
+        eta && el("time", { class: late ? "error" : "" }, gettext("ETA {time}", { time: eta })),
+      ),
+  );
   link.ariaCurrent = isChosen ? "true" : null;
   link.draggable = isOpen;
-  link.addEventListener("dragstart", ({ dataTransfer }) => { dataTransfer.setData(DRAGGED, id); document.body.dataset.dragging = ""; });
+  link.addEventListener("dragstart", ({ dataTransfer }) => {
+    dataTransfer.setData(DRAGGED, id);
+    document.body.dataset.dragging = "";
+  });
   return el("li", { "data-job": id, class: isRelated && "related" }, link);
 }
 
 /** The row of something that needs attention, and that is no job of the board. */
 function needRow({ name, tone, target, subject, since, sentence }) {
-  const parts = [el("span", { class: "line" }, subject && el("strong", { class: "cut" }, subject), badge(name, tone), el("time", { class: "quiet" }, gettext("since {time}", { time: since }))),
-    sentence && el("span", { class: "quiet", lang: "en" }, sentence)];
+  const parts = [
+    el(
+      "span",
+      { class: "line" },
+      subject && el("strong", { class: "cut" }, subject),
+      badge(name, tone),
+      el("time", { class: "quiet" }, gettext("since {time}", { time: since })),
+    ),
+    sentence && el("span", { class: "quiet", lang: "en" }, sentence),
+  ];
   return el("li", {}, target ? linkTo(target.kind, target.id, ...parts) : el("div", {}, ...parts));
 }
 
@@ -59,24 +120,80 @@ function needItems() {
     const job = target?.kind === "job" && board.jobs.get(target.id);
     if (job) return jobItem(job, [name, tone]);
     const isPerson = ["courier", "account"].includes(target?.kind);
-    return { id, name, tone, target, subject: isPerson ? nameOf(target.id) : "", since: moment(since, false), sentence: isPerson || target?.kind === "review" ? "" : sentence };
+    return {
+      id,
+      name,
+      tone,
+      target,
+      subject: isPerson ? nameOf(target.id) : "",
+      since: moment(since, false),
+      sentence: isPerson || target?.kind === "review" ? "" : sentence,
+    };
   });
-  const alike = Object.values(Object.groupBy(needs.filter(({ target }) => ["job", "courier"].includes(target?.kind)), ({ kind }) => kind)).filter((found) => found.length > 1);
-  const together = alike.map((found) => ({ id: found[0].kind, kind: `${found[0].target.kind}s`, ids: found.map(({ target }) => target.id), name: found[0].name }));
+  const alike = Object.values(
+    Object.groupBy(
+      needs.filter(({ target }) => ["job", "courier"].includes(target?.kind)),
+      ({ kind }) => kind,
+    ),
+  ).filter((found) => found.length > 1);
+  const together = alike.map((found) => ({
+    id: found[0].kind,
+    kind: `${found[0].target.kind}s`,
+    ids: found.map(({ target }) => target.id),
+    name: found[0].name,
+  }));
   return [[...new Map(items.map((item) => [item.id, item])).values()], together];
 }
 
-const togetherRow = ({ kind, ids, name }) => el("li", { class: "more" }, linkTo(kind, ids.join(","), gettext("Act on all {count}: {problem}", { count: ids.length, problem: name })));
-const drawRow = (item) => (item.more ? el("li", { class: "more" }, showMore()) : item.ids ? togetherRow(item) : item.number ? jobRow(item) : needRow(item));
+const togetherRow = ({ kind, ids, name }) =>
+  el(
+    "li",
+    { class: "more" },
+    linkTo(kind, ids.join(","), gettext("Act on all {count}: {problem}", { count: ids.length, problem: name })),
+  );
+const drawRow = (item) =>
+  item.more
+    ? el("li", { class: "more" }, showMore())
+    : item.ids
+      ? togetherRow(item)
+      : item.number
+        ? jobRow(item)
+        : needRow(item);
 
 // Each group has a list, and a button with its count that scrolls there.
-const groups = Object.fromEntries(Object.entries(TITLES).map(([kind, title]) => {
-  const count = el("span", { class: "count" }), list = el("ul", { class: "rows" }), total = el("strong", {}, "0");
-  const box = el("details", { open: true, hidden: true, "data-group": kind.toLowerCase() }, el("summary", {}, title, count), list);
-  const jump = el("button", { type: "button", class: "plain", onclick: () => { box.open = true; $("groups").scrollTop = box.offsetTop; } }, total, el("span", { class: "cut" }, title));
-  return [kind, { count, list, box, total, jump }];
-}));
-const empty = el("div", { class: "empty", hidden: true }, icon("box"), el("p", {}, gettext("No jobs yet. Enter a new order, or import a spreadsheet.")));
+const groups = Object.fromEntries(
+  Object.entries(TITLES).map(([kind, title]) => {
+    const count = el("span", { class: "count" }),
+      list = el("ul", { class: "rows" }),
+      total = el("strong", {}, "0");
+    const box = el(
+      "details",
+      { open: true, hidden: true, "data-group": kind.toLowerCase() },
+      el("summary", {}, title, count),
+      list,
+    );
+    const jump = el(
+      "button",
+      {
+        type: "button",
+        class: "plain",
+        onclick: () => {
+          box.open = true;
+          $("groups").scrollTop = box.offsetTop;
+        },
+      },
+      total,
+      el("span", { class: "cut" }, title),
+    );
+    return [kind, { count, list, box, total, jump }];
+  }),
+);
+const empty = el(
+  "div",
+  { class: "empty", hidden: true },
+  icon("box"),
+  el("p", {}, gettext("No jobs yet. Enter a new order, or import a spreadsheet.")),
+);
 
 function showGroup(kind, items, count) {
   const group = groups[kind];
@@ -87,12 +204,20 @@ function showGroup(kind, items, count) {
 
 function draw() {
   if (!board.isLoaded || "dragging" in document.body.dataset) return; // the row must stay under the pointer
-  const [needs, together] = needItems(), listed = new Set(needs.map(({ id }) => id));
+  const [needs, together] = needItems(),
+    listed = new Set(needs.map(({ id }) => id));
   showGroup("ATTENTION", [...needs, ...together], number(needs.length));
   for (const { kind, jobIds = [], count = 0 } of board.groups) {
-    const name = kind.replace("JOB_GROUP_KIND_", ""), jobs = jobIds.filter((id) => !listed.has(id)).map((id) => board.jobs.get(id));
-    const isCut = name === "DONE" && count >= board.size, { total, jump } = groups[name], items = jobs.map((job) => jobItem(job, name === "LATE" ? jobState(job.state) : null));
-    showGroup(name, count > jobIds.length || isCut ? [...items, { id: "", more: board.size }] : items, `${number(count - jobIds.length + jobs.length)}${isCut ? "+" : ""}`);
+    const name = kind.replace("JOB_GROUP_KIND_", ""),
+      jobs = jobIds.filter((id) => !listed.has(id)).map((id) => board.jobs.get(id));
+    const isCut = name === "DONE" && count >= board.size,
+      { total, jump } = groups[name],
+      items = jobs.map((job) => jobItem(job, name === "LATE" ? jobState(job.state) : null));
+    showGroup(
+      name,
+      count > jobIds.length || isCut ? [...items, { id: "", more: board.size }] : items,
+      `${number(count - jobIds.length + jobs.length)}${isCut ? "+" : ""}`,
+    );
     total.textContent = `${number(count)}${isCut ? "+" : ""}`;
     jump.disabled = !items.length;
     total.className = name === "LATE" && count ? "error" : "";
@@ -102,10 +227,22 @@ function draw() {
 
 export function startJobList() {
   $("groups").append(...Object.values(groups).map(({ box }) => box), empty);
-  $("counts").append(...Object.values(groups).slice(1).map(({ jump }) => jump));
+  $("counts").append(
+    ...Object.values(groups)
+      .slice(1)
+      .map(({ jump }) => jump),
+  );
   onBoard(draw);
-  onChoice(() => { draw(); $("groups").querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" }); });
+  onChoice(() => {
+    draw();
+    $("groups").querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
+  });
   // A row that has left the page reports no end of its drag, so the next click ends it too.
-  const endDrag = () => { if ("dragging" in document.body.dataset) { delete document.body.dataset.dragging; draw(); } };
+  const endDrag = () => {
+    if ("dragging" in document.body.dataset) {
+      delete document.body.dataset.dragging;
+      draw();
+    }
+  };
   for (const name of ["dragend", "drop", "pointerdown"]) document.addEventListener(name, endDrag);
 }

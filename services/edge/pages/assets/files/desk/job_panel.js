@@ -8,13 +8,33 @@ import { historyPart, part, phoneLink } from "/assets/desk/panel.js";
 import { ask } from "/assets/shared/calls.js";
 import { explained } from "/assets/shared/decision.js";
 import { $, attempting, badge, button, copyField, el, factList, openDialog, table } from "/assets/shared/elements.js";
-import { capital, distance, epoch, jobState, minutes, moment, number, placeName, plainName, seconds, shortTime, span, words } from "/assets/shared/formats.js";
+import {
+  capital,
+  distance,
+  epoch,
+  jobState,
+  minutes,
+  moment,
+  number,
+  placeName,
+  plainName,
+  seconds,
+  shortTime,
+  span,
+  words,
+} from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 
 const SUGGESTED = 3;
-const ESTIMATES = { TRIP_SOURCE_TABLE: gettext("the table of travel times"), TRIP_SOURCE_STRAIGHT_LINE: gettext("the straight line") };
-const OBSTACLES = { TOO_MANY_JOBS: gettext("has as many jobs as the policy allows"), BLOCKED: gettext("is blocked for this client") };
+const ESTIMATES = {
+  TRIP_SOURCE_TABLE: gettext("the table of travel times"),
+  TRIP_SOURCE_STRAIGHT_LINE: gettext("the straight line"),
+};
+const OBSTACLES = {
+  TOO_MANY_JOBS: gettext("has as many jobs as the policy allows"),
+  BLOCKED: gettext("is blocked for this client"),
+};
 
 const joined = (...parts) => parts.filter(Boolean).flatMap((one, place) => (place ? [" · ", one] : [one]));
 const line = (className, ...parts) => parts.some(Boolean) && el("p", { class: className }, ...joined(...parts));
@@ -25,145 +45,344 @@ const personLink = (kind, id, name = nameOf(id)) => id && linkTo(kind, id, name)
 /** One stop. ``done``: when it was served. ``eta``: when it will be. */
 function stopItem(title, { place, after, before, serviceTime, details = {} }, { done, eta, remarks = [] }) {
   const time = done ? shortTime(done) : eta ? gettext("ETA {time}", { time: shortTime(eta) }) : "";
-  return el("li", { class: done && "done" }, el("p", { class: "line quiet" }, title, el("time", {}, time)), el("strong", {}, placeName(place)),
-    line("quiet", place.approximate && gettext("approximate"), after && gettext("from {time}", { time: shortTime(after) }), before && gettext("by {time}", { time: shortTime(before) }),
-      seconds(serviceTime) && gettext("stay of {duration}", { duration: span(seconds(serviceTime)) }), ...remarks),
-    line("", details.contactName, phoneLink(details.phone)), line("note", details.instructions));
+  return el(
+    "li",
+    { class: done && "done" },
+    el("p", { class: "line quiet" }, title, el("time", {}, time)),
+    el("strong", {}, placeName(place)),
+    line(
+      "quiet",
+      place.approximate && gettext("approximate"),
+      after && gettext("from {time}", { time: shortTime(after) }),
+      before && gettext("by {time}", { time: shortTime(before) }),
+      seconds(serviceTime) && gettext("stay of {duration}", { duration: span(seconds(serviceTime)) }),
+      ...remarks,
+    ),
+    line("", details.contactName, phoneLink(details.phone)),
+    line("note", details.instructions),
+  );
 }
 
 function stopsOf(job) {
-  const { spec, courier = {}, cash = [] } = job, open = courier.expectedStopTimes ?? [];
-  const end = (name) => ({ place: spec[name], after: spec[`${name}After`], before: spec[`${name}Before`], serviceTime: spec[`${name}ServiceTime`], details: spec.content?.[name] });
+  const { spec, courier = {}, cash = [] } = job,
+    open = courier.expectedStopTimes ?? [];
+  const end = (name) => ({
+    place: spec[name],
+    after: spec[`${name}After`],
+    before: spec[`${name}Before`],
+    serviceTime: spec[`${name}ServiceTime`],
+    details: spec.content?.[name],
+  });
   const code = (text) => text && gettext("code {code}", { code: text });
-  const due = (kind, stop = 0) => cash.filter((one) => one.kind === kind && (one.number ?? 0) === stop).map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) }));
+  const due = (kind, stop = 0) =>
+    cash
+      .filter((one) => one.kind === kind && (one.number ?? 0) === stop)
+      .map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) }));
   const between = (spec.stops ?? []).map((stop, place) => {
     const { endTime, failed, nobodyThere, handoverTime, reason, code: own } = job.stops?.[place] ?? {};
-    const remarks = [handoverTime && gettext("handover"), nobodyThere ? gettext("nobody there") : failed && gettext("not served"), reason, code(own), ...due("STOP_KIND_BETWEEN", place + 1)];
-    return stopItem(gettext("Stop {number}", { number: place + 1 }), stop, { done: endTime, eta: open.at(place - spec.stops.length), remarks });
+    const remarks = [
+      handoverTime && gettext("handover"),
+      nobodyThere ? gettext("nobody there") : failed && gettext("not served"),
+      reason,
+      code(own),
+      ...due("STOP_KIND_BETWEEN", place + 1),
+    ];
+    return stopItem(gettext("Stop {number}", { number: place + 1 }), stop, {
+      done: endTime,
+      eta: open.at(place - spec.stops.length),
+      remarks,
+    });
   });
-  return el("ol", { class: "steps", id: "stops" },
-    stopItem(gettext("Pickup"), end("pickup"), { done: job.pickupTime, eta: courier.expectedPickupTime, remarks: [code(job.pickupCode)] }), ...between,
-    stopItem(gettext("Drop-off"), end("dropoff"), { done: job.state === "JOB_STATE_COMPLETED" && job.endTime, eta: courier.expectedDropoffTime, remarks: [code(job.dropoffCode), ...due("STOP_KIND_DROPOFF")] }));
+  return el(
+    "ol",
+    { class: "steps", id: "stops" },
+    stopItem(gettext("Pickup"), end("pickup"), {
+      done: job.pickupTime,
+      eta: courier.expectedPickupTime,
+      remarks: [code(job.pickupCode)],
+    }),
+    ...between,
+    stopItem(gettext("Drop-off"), end("dropoff"), {
+      done: job.state === "JOB_STATE_COMPLETED" && job.endTime,
+      eta: courier.expectedDropoffTime,
+      remarks: [code(job.dropoffCode), ...due("STOP_KIND_DROPOFF")],
+    }),
+  );
 }
 
 // --- the courier
 
 const RESERVATIONS = {
-  RESERVATION_STATE_OFFERED: ({ nextTime }) => gettext("offered, can answer until {time}", { time: shortTime(nextTime) }),
-  RESERVATION_STATE_AGREED: ({ nextTime }) => gettext("not confirmed, is asked at {time}", { time: shortTime(nextTime) }),
-  RESERVATION_STATE_CONFIRMING: ({ confirmByTime }) => gettext("not confirmed, must confirm by {time}", { time: shortTime(confirmByTime) }),
+  RESERVATION_STATE_OFFERED: ({ nextTime }) =>
+    gettext("offered, can answer until {time}", { time: shortTime(nextTime) }),
+  RESERVATION_STATE_AGREED: ({ nextTime }) =>
+    gettext("not confirmed, is asked at {time}", { time: shortTime(nextTime) }),
+  RESERVATION_STATE_CONFIRMING: ({ confirmByTime }) =>
+    gettext("not confirmed, must confirm by {time}", { time: shortTime(confirmByTime) }),
   RESERVATION_STATE_CONFIRMED: () => gettext("confirmed"),
 };
 
 /** The reservation of a job, and a change that waits for the courier's answer. ``subject``: a text before each. */
 export function pendingFacts({ reservation, change }, subject = "") {
-  const status = RESERVATIONS[reservation?.state]?.(reservation), named = (text) => text && el("span", {}, ...joined(subject, text));
-  const asked = change?.state === "JOB_CHANGE_STATE_ASKED"
-    && gettext("can answer until {time}, pay {after} instead of {before}", { time: shortTime(change.expireTime), after: moneyOf(change.after.pay.total), before: moneyOf(change.before.pay.total) });
-  return [[gettext("reservation"), named(status)], [gettext("pending change"), named(asked)]];
+  const status = RESERVATIONS[reservation?.state]?.(reservation),
+    named = (text) => text && el("span", {}, ...joined(subject, text));
+  const asked =
+    change?.state === "JOB_CHANGE_STATE_ASKED" &&
+    gettext("can answer until {time}, pay {after} instead of {before}", {
+      time: shortTime(change.expireTime),
+      after: moneyOf(change.after.pay.total),
+      before: moneyOf(change.before.pay.total),
+    });
+  return [
+    [gettext("reservation"), named(status)],
+    [gettext("pending change"), named(asked)],
+  ];
 }
 
 /** Explain the offer, with names and numbers in place of ids. */
 async function whyThisCourier(job, decisionId) {
-  const found = (await ask("TransparencyService/ExplainDecision", { decisionId })).decision, others = found.offer?.reason?.alternatives ?? [];
+  const found = (await ask("TransparencyService/ExplainDecision", { decisionId })).decision,
+    others = found.offer?.reason?.alternatives ?? [];
   await loadNames([found.personId, ...others.map(({ courierId }) => courierId)]);
   for (const other of others) {
     const chosenFor = board.jobs.get(other.chosenForJobId);
-    Object.assign(other, { courierId: nameOf(other.courierId) }, other.chosenForJobId && { chosenForJobId: chosenFor ? numberOf(chosenFor) : "another job" });
+    Object.assign(
+      other,
+      { courierId: nameOf(other.courierId) },
+      other.chosenForJobId && { chosenForJobId: chosenFor ? numberOf(chosenFor) : "another job" },
+    );
   }
   if (others.length) {
-    others.push({ courierId: nameOf(found.personId), cost: found.offer.reason.cost, pickupDuration: found.offer.pickupDuration, chosenForJobId: numberOf(job) });
+    others.push({
+      courierId: nameOf(found.personId),
+      cost: found.offer.reason.cost,
+      pickupDuration: found.offer.pickupDuration,
+      chosenForJobId: numberOf(job),
+    });
     others.sort((one, other) => (one.cost ?? 0) - (other.cost ?? 0));
   }
-  const personId = nameOf(found.personId), sentence = gettext("{name} reads: “{sentence}”", { name: personId, sentence: found.sentence });
-  const how = others.length > 0 && el("p", { class: "quiet" }, gettext("A round chooses the couriers with the least total cost for all jobs. The cost weighs the client’s wait, the empty distance and the courier’s time, as the policy says."));
-  openDialog(gettext("Why this courier?"), explained({ ...found, personId, sentence, jobId: numberOf(job) }).toSpliced(1, 0, how));
+  const personId = nameOf(found.personId),
+    sentence = gettext("{name} reads: “{sentence}”", { name: personId, sentence: found.sentence });
+  const how =
+    others.length > 0 &&
+    el(
+      "p",
+      { class: "quiet" },
+      gettext(
+        "A round chooses the couriers with the least total cost for all jobs. The cost weighs the client’s wait, the empty distance and the courier’s time, as the policy says.",
+      ),
+    );
+  openDialog(
+    gettext("Why this courier?"),
+    explained({ ...found, personId, sentence, jobId: numberOf(job) }).toSpliced(1, 0, how),
+  );
 }
 
 async function whyNobody({ jobId }) {
   const found = await ask("TransparencyService/ExplainWait", { jobId });
-  const rows = (found.gates ?? []).filter(({ removed }) => removed).map((count) => [words(plainName(count.gate, "ELIGIBILITY_FILTER_")), [number(count.removed), "number"]]);
-  const filters = rows.length > 0 && table(gettext("Couriers who could not take the job"), [gettext("eligibility filter"), [gettext("couriers"), "number"]], rows);
+  const rows = (found.gates ?? [])
+    .filter(({ removed }) => removed)
+    .map((count) => [words(plainName(count.gate, "ELIGIBILITY_FILTER_")), [number(count.removed), "number"]]);
+  const filters =
+    rows.length > 0 &&
+    table(
+      gettext("Couriers who could not take the job"),
+      [gettext("eligibility filter"), [gettext("couriers"), "number"]],
+      rows,
+    );
   openDialog(gettext("Why nobody?"), [el("p", { class: "sentence" }, found.sentence), filters], "narrow");
 }
 
 function candidateRow(job, { courierId, addedDuration, dropoffTime, brokenConstraints, errorReason }) {
   const isLate = job.promiseTime && epoch(dropoffTime) > epoch(job.promiseTime);
-  const detail = errorReason ? OBSTACLES[errorReason] ?? gettext("cannot get it") : gettext("drop-off at {time}", { time: shortTime(dropoffTime) });
-  const content = el("span", { class: "line" }, el("strong", { class: "cut" }, nameOf(courierId)), el("span", { class: "quiet cut" }, detail),
-    !errorReason && badge(`+${minutes(seconds(addedDuration))}`, brokenConstraints || isLate ? "warn" : "good"));
+  const detail = errorReason
+    ? (OBSTACLES[errorReason] ?? gettext("cannot get it"))
+    : gettext("drop-off at {time}", { time: shortTime(dropoffTime) });
+  const content = el(
+    "span",
+    { class: "line" },
+    el("strong", { class: "cut" }, nameOf(courierId)),
+    el("span", { class: "quiet cut" }, detail),
+    !errorReason && badge(`+${minutes(seconds(addedDuration))}`, brokenConstraints || isLate ? "warn" : "good"),
+  );
   return el("li", {}, errorReason ? el("div", {}, content) : button(content, () => giveJob(job.jobId, courierId)));
 }
 
 function courierPart(job, candidates, attempt) {
-  const { reservation } = job, courierId = job.courierId ?? reservation?.courierId, offerId = job.offerId ?? reservation?.offerId;
-  const why = courierId && offerId ? button(gettext("Why this courier?"), attempt(() => whyThisCourier(job, offerId)), { class: "small" })
-    : job.state === "JOB_STATE_QUEUED" && button(gettext("Why nobody?"), attempt(() => whyNobody(job)), { class: "small" });
-  return part(gettext("Courier"), el("div", { class: "title" }, el("strong", { id: "job-courier" }, personLink("courier", courierId) || gettext("nobody")), why),
-    candidates.length > 0 && el("div", {}, el("p", { class: "quiet" }, gettext("Best candidates, and the time that the job adds")),
-      el("ul", { class: "rows", id: "candidates" }, ...candidates.slice(0, SUGGESTED).map((one) => candidateRow(job, one)))));
+  const { reservation } = job,
+    courierId = job.courierId ?? reservation?.courierId,
+    offerId = job.offerId ?? reservation?.offerId;
+  const why =
+    courierId && offerId
+      ? button(
+          gettext("Why this courier?"),
+          attempt(() => whyThisCourier(job, offerId)),
+          { class: "small" },
+        )
+      : job.state === "JOB_STATE_QUEUED" &&
+        button(
+          gettext("Why nobody?"),
+          attempt(() => whyNobody(job)),
+          { class: "small" },
+        );
+  return part(
+    gettext("Courier"),
+    el(
+      "div",
+      { class: "title" },
+      el("strong", { id: "job-courier" }, personLink("courier", courierId) || gettext("nobody")),
+      why,
+    ),
+    candidates.length > 0 &&
+      el(
+        "div",
+        {},
+        el("p", { class: "quiet" }, gettext("Best candidates, and the time that the job adds")),
+        el(
+          "ul",
+          { class: "rows", id: "candidates" },
+          ...candidates.slice(0, SUGGESTED).map((one) => candidateRow(job, one)),
+        ),
+      ),
+  );
 }
 
 // --- money and other facts
 
 /** What a job costs and pays: as agreed, and after its end as the ledger has it. */
 function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp }) {
-  const text = (amount) => money(amount, currencyOf(fare?.total)), ifAny = (amount) => amount && text(amount);
+  const text = (amount) => money(amount, currencyOf(fare?.total)),
+    ifAny = (amount) => amount && text(amount);
   const ended = endTime && booked; // after a handover, a job in progress has booked the first courier's pay
-  const follows = followUp?.kind === "FOLLOW_UP_KIND_SECOND_ATTEMPT" ? gettext("second attempt") : followUp?.returned ? gettext("goods returned") : gettext("goods return to the pickup");
-  return [[gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)], [gettext("pay"), ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
-    [gettext("follow-up"), followUp && `${follows}, +${text(followUp.fareMinorUnits)}`], [gettext("expenses"), ifAny(sum(expenses.map((one) => minorUnits(one.minorUnits))))],
-    [gettext("held for a review"), ifAny(booked?.heldMinorUnits)], [gettext("refused after a review"), ifAny(booked?.refusedMinorUnits)], [gettext("refunded"), ifAny(booked?.refundedMinorUnits)]];
+  const follows =
+    followUp?.kind === "FOLLOW_UP_KIND_SECOND_ATTEMPT"
+      ? gettext("second attempt")
+      : followUp?.returned
+        ? gettext("goods returned")
+        : gettext("goods return to the pickup");
+  return [
+    [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
+    [gettext("pay"), ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
+    [gettext("follow-up"), followUp && `${follows}, +${text(followUp.fareMinorUnits)}`],
+    [gettext("expenses"), ifAny(sum(expenses.map((one) => minorUnits(one.minorUnits))))],
+    [gettext("held for a review"), ifAny(booked?.heldMinorUnits)],
+    [gettext("refused after a review"), ifAny(booked?.refusedMinorUnits)],
+    [gettext("refunded"), ifAny(booked?.refundedMinorUnits)],
+  ];
 }
 
-const factsOf = (job) => factList([
-  [gettext("promised by"), shortTime(job.promiseTime)], [gettext("trip"), job.tripDistanceMetres && distance(Number(job.tripDistanceMetres))], ...moneyFacts(job), ...pendingFacts(job),
-  [gettext("ordered time at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))], [gettext("trip estimated by"), ESTIMATES[job.tripSource]],
-  [gettext("parcels"), job.spec.load?.parcels && number(job.spec.load.parcels)], [gettext("items"), job.spec.content?.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`).join(", ")],
-]);
+const factsOf = (job) =>
+  factList([
+    [gettext("promised by"), shortTime(job.promiseTime)],
+    [gettext("trip"), job.tripDistanceMetres && distance(Number(job.tripDistanceMetres))],
+    ...moneyFacts(job),
+    ...pendingFacts(job),
+    [gettext("ordered time at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))],
+    [gettext("trip estimated by"), ESTIMATES[job.tripSource]],
+    [gettext("parcels"), job.spec.load?.parcels && number(job.spec.load.parcels)],
+    [gettext("items"), job.spec.content?.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`).join(", ")],
+  ]);
 
 async function showProofs(job) {
-  const found = await Promise.all(job.proofs.map(({ sha256 }) => ask("JobService/GetProof", { jobId: job.jobId, sha256 })));
+  const found = await Promise.all(
+    job.proofs.map(({ sha256 }) => ask("JobService/GetProof", { jobId: job.jobId, sha256 })),
+  );
   const title = gettext("Proof of delivery");
-  openDialog(title, found.map(({ proof, content }) => el("img", { class: "proof", src: `data:${proof.mediaType};base64,${content}`, alt: title })));
+  openDialog(
+    title,
+    found.map(({ proof, content }) =>
+      el("img", { class: "proof", src: `data:${proof.mediaType};base64,${content}`, alt: title }),
+    ),
+  );
 }
 
 async function showTrackingLink({ jobId }) {
   const { link } = await ask("JobService/GetTrackingLink", { jobId });
-  openDialog(gettext("Tracking link"), copyField(gettext("Link"), link, gettext("It shows the state, the ETA and the courier to anybody who has it.")), "narrow");
+  openDialog(
+    gettext("Tracking link"),
+    copyField(gettext("Link"), link, gettext("It shows the state, the ETA and the courier to anybody who has it.")),
+    "narrow",
+  );
 }
 
 // --- the panels
 
 /** Create a notice if a job or courier needs attention. */
 export function needNotice(id) {
-  const need = board.needs.find(({ subject }) => subject === id), { name, tone } = need ? describeNeed(need) : {};
-  return need && el("p", { class: `notice ${tone}`, id: "subject-need" }, el("strong", {}, capital(name)), " ", gettext("since {time}", { time: moment(need.since, false) }));
+  const need = board.needs.find(({ subject }) => subject === id),
+    { name, tone } = need ? describeNeed(need) : {};
+  return (
+    need &&
+    el(
+      "p",
+      { class: `notice ${tone}`, id: "subject-need" },
+      el("strong", {}, capital(name)),
+      " ",
+      gettext("since {time}", { time: moment(need.since, false) }),
+    )
+  );
 }
 
 export async function jobPanel(jobId) {
   const [{ job }, past] = await Promise.all([ask("JobService/GetJob", { jobId }), historyPart({ jobId })]);
   // The job can end meanwhile. The board then has the panel load again.
-  const { candidates = [] } = hasCandidates(job) ? await ask("OperationsService/ListCandidates", { jobId }).catch(() => ({})) : {};
+  const { candidates = [] } = hasCandidates(job)
+    ? await ask("OperationsService/ListCandidates", { jobId }).catch(() => ({}))
+    : {};
   learnNames(candidates.map(({ courierId, displayName }) => ({ personId: courierId, displayName })));
   // The board of a large market does not have every courier.
-  const isMissing = job.courierId && !job.endTime && !board.couriers.some(({ courier }) => courier.courierId === job.courierId);
-  const [holder] = await Promise.all([isMissing ? ask("CourierService/GetCourier", { courierId: job.courierId }) : null, loadNames([job.courierId, job.reservation?.courierId])]);
+  const isMissing =
+    job.courierId && !job.endTime && !board.couriers.some(({ courier }) => courier.courierId === job.courierId);
+  const [holder] = await Promise.all([
+    isMissing ? ask("CourierService/GetCourier", { courierId: job.courierId }) : null,
+    loadNames([job.courierId, job.reservation?.courierId]),
+  ]);
   if (board.jobs.get(jobId)?.sequence === job.sequence) job.courier = board.jobs.get(jobId).courier; // the same ETAs as in the lists
-  const title = numberOf(job), attempt = (work) => attempting($("subject-error"), work);
-  const buttons = [button(gettext("Tracking link"), attempt(() => showTrackingLink(job)), { class: "small" }), job.proofs && button(gettext("Proof of delivery"), attempt(() => showProofs(job)), { class: "small" })];
+  const title = numberOf(job),
+    attempt = (work) => attempting($("subject-error"), work);
+  const buttons = [
+    button(
+      gettext("Tracking link"),
+      attempt(() => showTrackingLink(job)),
+      { class: "small" },
+    ),
+    job.proofs &&
+      button(
+        gettext("Proof of delivery"),
+        attempt(() => showProofs(job)),
+        { class: "small" },
+      ),
+  ];
   return {
-    title, label: jobState(job.state), view: { job, found: holder },
-    parts: [line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.spec.reference), needNotice(jobId), stopsOf(job), factsOf(job),
-      (job.courierId || !job.endTime) && courierPart(job, candidates, attempt), el("div", { class: "buttons", id: "actions" }, ...buttons.filter(Boolean), ...actionButtons({ title, jobs: [job], candidates })), past],
+    title,
+    label: jobState(job.state),
+    view: { job, found: holder },
+    parts: [
+      line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.spec.reference),
+      needNotice(jobId),
+      stopsOf(job),
+      factsOf(job),
+      (job.courierId || !job.endTime) && courierPart(job, candidates, attempt),
+      el(
+        "div",
+        { class: "buttons", id: "actions" },
+        ...buttons.filter(Boolean),
+        ...actionButtons({ title, jobs: [job], candidates }),
+      ),
+      past,
+    ],
   };
 }
 
-export const jobRows = (jobs) => el("ul", { class: "rows jobs", id: "subject-jobs" }, ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))));
+export const jobRows = (jobs) =>
+  el("ul", { class: "rows jobs", id: "subject-jobs" }, ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))));
 
 export async function jobsPanel(ids) {
   const jobs = [];
   for (const jobId of ids.split(",")) jobs.push((await ask("JobService/GetJob", { jobId })).job);
   const title = ngettext("{count} job", "{count} jobs", jobs.length);
-  return { title, parts: [el("div", { class: "buttons", id: "actions" }, ...actionButtons({ title, jobs })), jobRows(jobs)] };
+  return {
+    title,
+    parts: [el("div", { class: "buttons", id: "actions" }, ...actionButtons({ title, jobs })), jobRows(jobs)],
+  };
 }

@@ -16,83 +16,202 @@ const MOST_PINS = 60;
 const MOST_ROUTES = 10;
 // With more dots than this in view, nobody can tell them apart, and the map shows the heat map of demand.
 const MOST_DOTS = 1000;
-const REACH = 6, DELAY_MS = 300, MARGIN = 56;
+const REACH = 6,
+  DELAY_MS = 300,
+  MARGIN = 56;
 const DOT = ["interpolate", ["linear"], ["zoom"], 10, 2.5, 15, 6];
 
-const placesOf = ({ spec }) => [spec.pickup, ...(spec.stops ?? []).map(({ place }) => place), spec.dropoff].map(({ position }) => position);
+const placesOf = ({ spec }) =>
+  [spec.pickup, ...(spec.stops ?? []).map(({ place }) => place), spec.dropoff].map(({ position }) => position);
 const point = ([latitude, longitude], properties) => feature("Point", [longitude, latitude], properties);
-const onclick = (kind, id) => (event) => { event.stopPropagation(); choose({ kind, id }); };
+const onclick = (kind, id) => (event) => {
+  event.stopPropagation();
+  choose({ kind, id });
+};
 
 function layers() {
   // Couriers are full dots, and jobs are rings.
-  const dots = (id, fill, stroke, width) => ({ id, type: "circle", source: id, paint: { "circle-radius": DOT, "circle-color": fill, "circle-stroke-width": width, "circle-stroke-color": stroke } });
-  const byState = ["match", ["get", "state"], "free", colour("good"), "stale", colour("error"), "queued", colour("waiting"), "offered", colour("offered"), colour("info")];
+  const dots = (id, fill, stroke, width) => ({
+    id,
+    type: "circle",
+    source: id,
+    paint: { "circle-radius": DOT, "circle-color": fill, "circle-stroke-width": width, "circle-stroke-color": stroke },
+  });
+  const byState = [
+    "match",
+    ["get", "state"],
+    "free",
+    colour("good"),
+    "stale",
+    colour("error"),
+    "queued",
+    colour("waiting"),
+    "offered",
+    colour("offered"),
+    colour("info"),
+  ];
   return [
-    { id: "cells", type: "fill", source: "cells", paint: { "fill-color": colour($("heat").value === "surge" ? "warn" : "accent"), "fill-opacity": ["*", 0.6, ["get", "strength"]] } },
-    { id: "routes", type: "line", source: "routes", layout: { "line-join": "round", "line-cap": "round" }, paint: { "line-color": colour("info"), "line-width": 2.5, "line-opacity": 0.55 } },
-    dots("jobs", colour("card"), byState, 2), dots("couriers", byState, colour("card"), 1),
+    {
+      id: "cells",
+      type: "fill",
+      source: "cells",
+      paint: {
+        "fill-color": colour($("heat").value === "surge" ? "warn" : "accent"),
+        "fill-opacity": ["*", 0.6, ["get", "strength"]],
+      },
+    },
+    {
+      id: "routes",
+      type: "line",
+      source: "routes",
+      layout: { "line-join": "round", "line-cap": "round" },
+      paint: { "line-color": colour("info"), "line-width": 2.5, "line-opacity": 0.55 },
+    },
+    dots("jobs", colour("card"), byState, 2),
+    dots("couriers", byState, colour("card"), 1),
   ];
 }
 
 /** The pin of a job: a ride at its pickup until then, and a delivery where it goes. */
 function jobPin(job) {
-  const isAtPickup = job.spec.kind === "JOB_KIND_RIDE" && job.state !== "JOB_STATE_PICKED_UP", { position } = isAtPickup ? job.spec.pickup : job.spec.dropoff;
-  return { id: `job ${job.jobId}`, position, text: job.number ?? "", class: jobState(job.state)[1] || "off", onclick: onclick("job", job.jobId) };
+  const isAtPickup = job.spec.kind === "JOB_KIND_RIDE" && job.state !== "JOB_STATE_PICKED_UP",
+    { position } = isAtPickup ? job.spec.pickup : job.spec.dropoff;
+  return {
+    id: `job ${job.jobId}`,
+    position,
+    text: job.number ?? "",
+    class: jobState(job.state)[1] || "off",
+    onclick: onclick("job", job.jobId),
+  };
 }
 
 function courierPin(one) {
   const { courierId } = one.courier;
-  return { id: `courier ${courierId}`, position: one.livePosition.position, text: initialsOf(courierId), class: `courier ${courierState(one)[1]}`, title: nameOf(courierId), onclick: onclick("courier", courierId), ...dropTarget(courierId) };
+  return {
+    id: `courier ${courierId}`,
+    position: one.livePosition.position,
+    text: initialsOf(courierId),
+    class: `courier ${courierState(one)[1]}`,
+    title: nameOf(courierId),
+    onclick: onclick("courier", courierId),
+    ...dropTarget(courierId),
+  };
 }
 
 /** The pins of all stops of a job. */
-const stopPins = (job) => placesOf(job).map((position, place, all) => ({
-  id: `stop ${job.jobId} ${place}`, position, text: place ? job.number ?? "" : "↑", class: `chosen ${place ? (place === all.length - 1 ? "dropoff" : "stop") : "pickup"}`, onclick: onclick("job", job.jobId),
-}));
+const stopPins = (job) =>
+  placesOf(job).map((position, place, all) => ({
+    id: `stop ${job.jobId} ${place}`,
+    position,
+    text: place ? (job.number ?? "") : "↑",
+    class: `chosen ${place ? (place === all.length - 1 ? "dropoff" : "stop") : "pickup"}`,
+    onclick: onclick("job", job.jobId),
+  }));
 
 /** The part of a route that lies ahead of a courier: its first leg begins at the point that is nearest to them. */
 function ahead({ legs = [] }, here) {
-  const away = ({ latitude = 0, longitude = 0 }) => Math.hypot(latitude - (here.latitude ?? 0), longitude - (here.longitude ?? 0)), first = legs[0]?.positions ?? [];
+  const away = ({ latitude = 0, longitude = 0 }) =>
+      Math.hypot(latitude - (here.latitude ?? 0), longitude - (here.longitude ?? 0)),
+    first = legs[0]?.positions ?? [];
   const nearest = first.reduce((best, position, place) => (away(position) < away(first[best]) ? place : best), 0);
-  return legs.length ? [here, ...first.slice(Math.min(nearest + 1, first.length - 1)), ...lineOf({ legs: legs.slice(1) })] : [];
+  return legs.length
+    ? [here, ...first.slice(Math.min(nearest + 1, first.length - 1)), ...lineOf({ legs: legs.slice(1) })]
+    : [];
 }
 
 class DeskMap {
-  #map = null; #picture = null; #isDesk = false; #shapes = {}; #zones = { features: [] }; #zonesKey = null; #isMoved = false; #areDotsDue = false;
+  #map = null;
+  #picture = null;
+  #isDesk = false;
+  #shapes = {};
+  #zones = { features: [] };
+  #zonesKey = null;
+  #isMoved = false;
+  #areDotsDue = false;
   // What is chosen: the view of its panel. Routes: by the id of a job or courier, {key, route}.
-  #view = {}; #hasChoice = false; #fitted = ""; #routes = new Map(); #start;
+  #view = {};
+  #hasChoice = false;
+  #fitted = "";
+  #routes = new Map();
+  #start;
 
   /** Resolves once the map is drawn, or cannot be. The lists come first: to start the map keeps the browser busy. */
-  ready = new Promise((resolve) => { this.#start = resolve; }).then(() => new Promise((resolve) => { setTimeout(resolve, DELAY_MS); })).then(() => this.#open());
+  ready = new Promise((resolve) => {
+    this.#start = resolve;
+  })
+    .then(
+      () =>
+        new Promise((resolve) => {
+          setTimeout(resolve, DELAY_MS);
+        }),
+    )
+    .then(() => this.#open());
 
-  constructor() { onBoard(() => { if (this.#picture) this.#start(); this.#drawPins(); }); }
+  constructor() {
+    onBoard(() => {
+      if (this.#picture) this.#start();
+      this.#drawPins();
+    });
+  }
 
   /** MapLibre's map, once `ready` is resolved. */
-  get gl() { return this.#map?.gl; }
+  get gl() {
+    return this.#map?.gl;
+  }
 
-  get zoneNames() { return [...new Set(this.#zones.features.map(({ properties }) => properties?.name).filter(Boolean))]; }
+  get zoneNames() {
+    return [...new Set(this.#zones.features.map(({ properties }) => properties?.name).filter(Boolean))];
+  }
 
   async #open() {
-    if (this.#picture.planar) { $("map").append(el("p", { class: "empty" }, gettext("This market lies in a plane: there is no map of it."))); return; }
+    if (this.#picture.planar) {
+      $("map").append(el("p", { class: "empty" }, gettext("This market lies in a plane: there is no map of it.")));
+      return;
+    }
     const opened = await StreetMap.open($("map"), gettext("Map of jobs and couriers"));
     if (!opened) return;
-    const { gl } = opened, dotAt = ({ x, y }) => gl.queryRenderedFeatures([[x - REACH, y - REACH], [x + REACH, y + REACH]], { layers: ["couriers", "jobs"] })[0]?.properties;
+    const { gl } = opened,
+      dotAt = ({ x, y }) =>
+        gl.queryRenderedFeatures(
+          [
+            [x - REACH, y - REACH],
+            [x + REACH, y + REACH],
+          ],
+          { layers: ["couriers", "jobs"] },
+        )[0]?.properties;
     // A point needs no margin around its tile, in which it would be prepared twice.
-    for (const name of ["cells", "routes", "jobs", "couriers"]) gl.addSource(name, { type: "geojson", data: collection(), ...(["jobs", "couriers"].includes(name) && { buffer: 0 }) });
+    for (const name of ["cells", "routes", "jobs", "couriers"])
+      gl.addSource(name, {
+        type: "geojson",
+        data: collection(),
+        ...(["jobs", "couriers"].includes(name) && { buffer: 0 }),
+      });
     opened.paint(layers);
     opened.setZones(this.#zones);
-    gl.on("movestart", ({ originalEvent }) => { if (originalEvent) this.#isMoved = true; });
+    gl.on("movestart", ({ originalEvent }) => {
+      if (originalEvent) this.#isMoved = true;
+    });
     gl.on("moveend", () => this.#drawDots());
-    gl.on("idle", () => { if (this.#areDotsDue) this.#drawDots(); });
-    gl.on("click", (event) => { const dot = dotAt(event.point); if (dot && document.body.dataset.tab !== "zones") choose({ kind: dot.kind, id: dot.id }); });
-    $("heat").addEventListener("change", () => { opened.paint(); this.#drawDots(); });
+    gl.on("idle", () => {
+      if (this.#areDotsDue) this.#drawDots();
+    });
+    gl.on("click", (event) => {
+      const dot = dotAt(event.point);
+      if (dot && document.body.dataset.tab !== "zones") choose({ kind: dot.kind, id: dot.id });
+    });
+    $("heat").addEventListener("change", () => {
+      opened.paint();
+      this.#drawDots();
+    });
     this.#map = opened;
     this.#drawDots();
     this.#drawPins();
   }
 
   /** Learn the outlines of cells. */
-  addShapes(shapes) { Object.assign(this.#shapes, shapes); }
+  addShapes(shapes) {
+    Object.assign(this.#shapes, shapes);
+  }
 
   /** Draw a picture of the market. ``isDesk``: whether the board is shown too. A picture of the past has its own zones. */
   show(picture, isDesk) {
@@ -116,7 +235,12 @@ class DeskMap {
   async #loadZones({ zones: key, geojson }) {
     if (key === this.#zonesKey) return;
     this.#zonesKey = key;
-    try { this.#zones = { features: [], ...geojson ?? await readResponse(await fetch(inMarket("/live/zones"))) }; } catch { this.#zonesKey = null; return; } // the next picture tries again
+    try {
+      this.#zones = { features: [], ...(geojson ?? (await readResponse(await fetch(inMarket("/live/zones"))))) };
+    } catch {
+      this.#zonesKey = null;
+      return;
+    } // the next picture tries again
     this.#map?.setZones(this.#zones);
     if (this.#fitted === "market") this.#fitted = "";
     this.#fitAll();
@@ -124,7 +248,11 @@ class DeskMap {
 
   #hasPins(kind) {
     const jobs = board.groups.slice(0, -1).reduce((all, { count = 0 }) => all + count, 0);
-    return this.#isDesk && board.isLoaded && (kind === "job" ? jobs : board.couriersOnline) <= Math.min(MOST_PINS, board.size);
+    return (
+      this.#isDesk &&
+      board.isLoaded &&
+      (kind === "job" ? jobs : board.couriersOnline) <= Math.min(MOST_PINS, board.size)
+    );
   }
 
   /** Draw the cells, and the dots that are in view, once the map has drawn the last ones. So a slow device skips pictures. */
@@ -132,71 +260,154 @@ class DeskMap {
     if (!this.#map) return;
     this.#areDotsDue = this.gl.isMoving() || !this.gl.loaded();
     if (this.#areDotsDue) return;
-    const picture = this.#picture, bounds = this.gl.getBounds(), { couriers = [], jobs = [] } = picture.points ?? {};
-    const inView = (kind, rows) => (this.#hasPins(kind) ? [] : rows.filter(([latitude, longitude]) => bounds.contains([longitude, latitude]) || bounds.contains([longitude + 360, latitude])));
-    const [seenJobs, seenCouriers] = [inView("job", jobs), inView("courier", couriers)], isCrowded = seenJobs.length + seenCouriers.length > MOST_DOTS;
+    const picture = this.#picture,
+      bounds = this.gl.getBounds(),
+      { couriers = [], jobs = [] } = picture.points ?? {};
+    const inView = (kind, rows) =>
+      this.#hasPins(kind)
+        ? []
+        : rows.filter(
+            ([latitude, longitude]) =>
+              bounds.contains([longitude, latitude]) || bounds.contains([longitude + 360, latitude]),
+          );
+    const [seenJobs, seenCouriers] = [inView("job", jobs), inView("courier", couriers)],
+      isCrowded = seenJobs.length + seenCouriers.length > MOST_DOTS;
     const [cells, heat] = heatOf(picture, this.#shapes, $("heat").value || (isCrowded ? "jobs" : ""));
     showLegend(heat, Boolean(picture.points), isCrowded);
     this.#map.setFeatures("cells", cells);
-    this.#map.setFeatures("jobs", isCrowded ? [] : seenJobs.map((row) => point(row, { kind: "job", state: row[2], id: row[3] })));
-    this.#map.setFeatures("couriers", isCrowded ? [] : seenCouriers.map((row) => point(row, { kind: "courier", state: row[3] ? "stale" : row[2], id: row[4] })));
+    this.#map.setFeatures(
+      "jobs",
+      isCrowded ? [] : seenJobs.map((row) => point(row, { kind: "job", state: row[2], id: row[3] })),
+    );
+    this.#map.setFeatures(
+      "couriers",
+      isCrowded
+        ? []
+        : seenCouriers.map((row) => point(row, { kind: "courier", state: row[3] ? "stale" : row[2], id: row[4] })),
+    );
     $("map").dataset.sequence = picture.sequence;
   }
 
   #drawPins() {
     if (!this.#map) return;
-    const { job, found } = this.#isDesk ? this.#view : {}, courier = job ? null : found?.courier, chosenJobs = job ? [job] : found?.jobs ?? [], courierId = courier?.courierId ?? (job?.endTime ? "" : job?.courierId);
-    const couriers = board.couriers.filter((one) => one.livePosition && (this.#hasPins("courier") || (this.#isDesk && one.courier.courierId === courierId)));
+    const { job, found } = this.#isDesk ? this.#view : {},
+      courier = job ? null : found?.courier,
+      chosenJobs = job ? [job] : (found?.jobs ?? []),
+      courierId = courier?.courierId ?? (job?.endTime ? "" : job?.courierId);
+    const couriers = board.couriers.filter(
+      (one) => one.livePosition && (this.#hasPins("courier") || (this.#isDesk && one.courier.courierId === courierId)),
+    );
     if (found?.livePosition && !couriers.some((one) => one.courier.courierId === courierId)) couriers.push(found);
-    const others = this.#hasPins("job") ? [...board.jobs.values()].filter((one) => !one.endTime && !chosenJobs.some(({ jobId }) => jobId === one.jobId)) : [];
-    const shops = new Map(others.filter((one) => one.spec.kind !== "JOB_KIND_RIDE" && one.state !== "JOB_STATE_PICKED_UP").map(({ spec: { pickup } }) => [String(coordinates(pickup.position)), pickup]));
+    const others = this.#hasPins("job")
+      ? [...board.jobs.values()].filter((one) => !one.endTime && !chosenJobs.some(({ jobId }) => jobId === one.jobId))
+      : [];
+    const shops = new Map(
+      others
+        .filter((one) => one.spec.kind !== "JOB_KIND_RIDE" && one.state !== "JOB_STATE_PICKED_UP")
+        .map(({ spec: { pickup } }) => [String(coordinates(pickup.position)), pickup]),
+    );
     this.#map.setPins([
-      ...[...shops].map(([id, place]) => ({ id, position: place.position, text: "↑", class: "pickup off", title: placeName(place) })), ...others.map(jobPin), ...chosenJobs.flatMap(stopPins),
-      ...couriers.map(courierPin).map((pin) => (pin.id === `courier ${courierId}` ? { ...pin, class: `${pin.class} chosen` } : pin)),
+      ...[...shops].map(([id, place]) => ({
+        id,
+        position: place.position,
+        text: "↑",
+        class: "pickup off",
+        title: placeName(place),
+      })),
+      ...others.map(jobPin),
+      ...chosenJobs.flatMap(stopPins),
+      ...couriers
+        .map(courierPin)
+        .map((pin) => (pin.id === `courier ${courierId}` ? { ...pin, class: `${pin.class} chosen` } : pin)),
     ]);
     $("map").classList.toggle("has-choice", Boolean(job || courier));
-    this.#drawRoutes(couriers.filter((one) => one.courier.plan), job, courier?.courierId);
+    this.#drawRoutes(
+      couriers.filter((one) => one.courier.plan),
+      job,
+      courier?.courierId,
+    );
     const own = couriers.find((one) => one.courier.courierId === courier?.courierId)?.livePosition.position;
-    if (job || courier) this.#fitChosen(job?.jobId ?? courierId, [...chosenJobs.flatMap(placesOf), ...(own ? [own] : [])]);
+    if (job || courier)
+      this.#fitChosen(job?.jobId ?? courierId, [...chosenJobs.flatMap(placesOf), ...(own ? [own] : [])]);
     else this.#fitAll();
   }
 
   /** Return the route of a job or courier as far as it is known, and load it if its stops have changed. */
   #route(method, request, key) {
-    const id = JSON.stringify(request), known = this.#routes.get(id);
+    const id = JSON.stringify(request),
+      known = this.#routes.get(id);
     if (known?.key === key) return known.route;
     const entry = { key, route: {} };
     this.#routes.set(id, entry);
-    ask(method, request).then((route) => { entry.route = route; this.#drawPins(); }, () => {}); // the pins are enough
+    ask(method, request).then(
+      (route) => {
+        entry.route = route;
+        this.#drawPins();
+      },
+      () => {},
+    ); // the pins are enough
     return entry.route;
   }
 
   #drawRoutes(busy, job, courierId) {
-    const lineAhead = ({ courier: { courierId: id, plan }, livePosition }) => ahead(this.#route("CourierService/GetPlanRoute", { courierId: id }, plan.map(({ jobId, kind, number: stop }) => [jobId, kind, stop]).join()), livePosition.position);
-    const chosenOne = busy.find((one) => one.courier.courierId === courierId), lines = busy.length > MOST_ROUTES || job || courierId ? [] : busy.map(lineAhead);
-    this.#map.setLine(job ? lineOf(this.#route("JobService/GetJobRoute", { jobId: job.jobId }, JSON.stringify(placesOf(job)))) : chosenOne ? lineAhead(chosenOne) : []);
-    this.#map.setFeatures("routes", lines.filter((line) => line.length > 1).map((line) => feature("LineString", line.map(coordinates))));
+    const lineAhead = ({ courier: { courierId: id, plan }, livePosition }) =>
+      ahead(
+        this.#route(
+          "CourierService/GetPlanRoute",
+          { courierId: id },
+          plan.map(({ jobId, kind, number: stop }) => [jobId, kind, stop]).join(),
+        ),
+        livePosition.position,
+      );
+    const chosenOne = busy.find((one) => one.courier.courierId === courierId),
+      lines = busy.length > MOST_ROUTES || job || courierId ? [] : busy.map(lineAhead);
+    this.#map.setLine(
+      job
+        ? lineOf(this.#route("JobService/GetJobRoute", { jobId: job.jobId }, JSON.stringify(placesOf(job))))
+        : chosenOne
+          ? lineAhead(chosenOne)
+          : [],
+    );
+    this.#map.setFeatures(
+      "routes",
+      lines.filter((line) => line.length > 1).map((line) => feature("LineString", line.map(coordinates))),
+    );
   }
 
   /** Move to what is chosen, once, unless all of it is in view. */
   #fitChosen(id, positions) {
     if (this.#fitted === id || !positions.length) return;
     this.#fitted = id;
-    const gl = this.#map.resized(), { clientWidth: width, clientHeight: height } = gl.getContainer();
-    const pixels = positions.map((position) => gl.project(coordinates(position))), isLarge = pixels.some((one) => one.dist(pixels[0]) > width / 3);
-    if (isLarge && pixels.every(({ x, y }) => x > MARGIN / 2 && y > MARGIN / 2 && x < width - MARGIN / 2 && y < height - MARGIN)) return;
+    const gl = this.#map.resized(),
+      { clientWidth: width, clientHeight: height } = gl.getContainer();
+    const pixels = positions.map((position) => gl.project(coordinates(position))),
+      isLarge = pixels.some((one) => one.dist(pixels[0]) > width / 3);
+    if (
+      isLarge &&
+      pixels.every(({ x, y }) => x > MARGIN / 2 && y > MARGIN / 2 && x < width - MARGIN / 2 && y < height - MARGIN)
+    )
+      return;
     this.#map.fit(positions, MARGIN);
   }
 
   /** Show all jobs and couriers, or else the whole market, until the viewer moves the map. It moves only if one is out of view. */
   #fitAll() {
     if (!this.#map || this.#isMoved || (this.#hasChoice && this.#fitted)) return;
-    const { couriers = [], jobs = [] } = this.#picture.points ?? {}, open = this.#isDesk ? [...board.jobs.values()].filter(({ endTime }) => !endTime) : [];
-    const rows = this.#picture.points ? [...couriers, ...jobs] : this.#picture.cells.flatMap(({ cell }) => this.#shapes[cell] ?? []).map((corner) => corner.toReversed());
-    const positions = [...rows.map(([latitude, longitude]) => ({ latitude, longitude })), ...open.flatMap(placesOf)], bounds = this.#map.resized().getBounds();
-    const wanted = positions.length && !(document.body.dataset.tab === "zones" && this.#zones.features.length) ? "positions" : "market";
-    if (wanted === "market") { if (this.#fitted !== wanted) this.#map.showAll(); }
-    else if (this.#fitted !== wanted || !positions.every((position) => bounds.contains(coordinates(position)))) this.#map.fit(positions, MARGIN);
+    const { couriers = [], jobs = [] } = this.#picture.points ?? {},
+      open = this.#isDesk ? [...board.jobs.values()].filter(({ endTime }) => !endTime) : [];
+    const rows = this.#picture.points
+      ? [...couriers, ...jobs]
+      : this.#picture.cells.flatMap(({ cell }) => this.#shapes[cell] ?? []).map((corner) => corner.toReversed());
+    const positions = [...rows.map(([latitude, longitude]) => ({ latitude, longitude })), ...open.flatMap(placesOf)],
+      bounds = this.#map.resized().getBounds();
+    const wanted =
+      positions.length && !(document.body.dataset.tab === "zones" && this.#zones.features.length)
+        ? "positions"
+        : "market";
+    if (wanted === "market") {
+      if (this.#fitted !== wanted) this.#map.showAll();
+    } else if (this.#fitted !== wanted || !positions.every((position) => bounds.contains(coordinates(position))))
+      this.#map.fit(positions, MARGIN);
     this.#fitted = wanted;
   }
 }

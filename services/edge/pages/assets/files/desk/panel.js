@@ -11,11 +11,25 @@ import { $, attempting, badge, button, el, errorLine, iconButton } from "/assets
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-const PAGE = 12, REFRESH_MS = 15_000;
+const PAGE = 12,
+  REFRESH_MS = 15_000;
 // By kind: the function that loads {title, label, parts, view}. ``label``: [text, tone]. ``view``: {job, found}, where `found` is a response of GetCourier.
-const loaderOf = (kind) => ({ job: jobPanel, jobs: jobsPanel, courier: courierPanel, couriers: couriersPanel, client: clientPanel, account: accountPanel, zone: zonePanel })[kind];
+const loaderOf = (kind) =>
+  ({
+    job: jobPanel,
+    jobs: jobsPanel,
+    courier: courierPanel,
+    couriers: couriersPanel,
+    client: clientPanel,
+    account: accountPanel,
+    zone: zonePanel,
+  })[kind];
 // version: what the board said about the subject at the last load. opener: the element that had the focus before.
-let shown = null, loads = 0, version = "", loadedMs = 0, opener = null;
+let shown = null,
+  loads = 0,
+  version = "",
+  loadedMs = 0,
+  opener = null;
 const label = badge("");
 
 /** Create a part of the panel with a heading. */
@@ -26,30 +40,51 @@ export const phoneLink = (phone) => phone && el("a", { href: `tel:${phone.replac
 
 /** Load the history of a job or courier. ``subject``: {jobId} or {courierId}. */
 export async function historyPart(subject) {
-  const list = el("ol", { id: "timeline" }), problem = errorLine();
+  const list = el("ol", { id: "timeline" }),
+    problem = errorLine();
   let pageToken = "";
   const load = async () => {
-    const { entries = [], nextPageToken = "" } = await ask("OperationsService/GetTimeline", { ...subject, pageSize: PAGE, pageToken });
-    list.append(...entries.filter(({ sentence }, place) => sentence !== entries[place - 1]?.sentence).map(({ time, sentence }) => el("li", {}, el("time", { datetime: time, class: "quiet" }, shortTime(time)), el("span", {}, sentence))));
+    const { entries = [], nextPageToken = "" } = await ask("OperationsService/GetTimeline", {
+      ...subject,
+      pageSize: PAGE,
+      pageToken,
+    });
+    list.append(
+      ...entries
+        .filter(({ sentence }, place) => sentence !== entries[place - 1]?.sentence)
+        .map(({ time, sentence }) =>
+          el("li", {}, el("time", { datetime: time, class: "quiet" }, shortTime(time)), el("span", {}, sentence)),
+        ),
+    );
     pageToken = nextPageToken;
     earlier.hidden = !pageToken;
     if (list.children.length > PAGE) list.dataset.inUse = "";
   };
   const earlier = button(gettext("Show earlier entries"), attempting(problem, load), { class: "small" });
-  await load().catch((error) => { if (error.code !== "not_found") throw error; }); // a new courier has no history
+  await load().catch((error) => {
+    if (error.code !== "not_found") throw error;
+  }); // a new courier has no history
   return list.children.length ? part(gettext("History"), list, problem, earlier) : null;
 }
 
 /** Return a text that changes when the board knows something new about the subject. */
 function versionOf({ kind, id }) {
   const { courier, livePosition } = board.couriers.find((one) => one.courier.courierId === id) ?? {};
-  const jobIds = kind === "courier" ? courier?.jobIds ?? [] : id.split(",");
-  return JSON.stringify([courier?.state, livePosition?.stale, jobIds.map((jobId) => board.jobs.get(jobId)).map((job) => [job?.sequence, shortTime(job?.courier?.expectedDropoffTime)]), board.needs.find(({ subject }) => subject === id)?.kind]);
+  const jobIds = kind === "courier" ? (courier?.jobIds ?? []) : id.split(",");
+  return JSON.stringify([
+    courier?.state,
+    livePosition?.stale,
+    jobIds
+      .map((jobId) => board.jobs.get(jobId))
+      .map((job) => [job?.sequence, shortTime(job?.courier?.expectedDropoffTime)]),
+    board.needs.find(({ subject }) => subject === id)?.kind,
+  ]);
 }
 
 /** Load the subject and show it. Only the last load counts, so an old response never replaces a newer one. */
 async function load() {
-  const own = ++loads, target = shown;
+  const own = ++loads,
+    target = shown;
   if (!target) return;
   version = versionOf(target);
   loadedMs = performance.now();
@@ -58,10 +93,18 @@ async function load() {
     if (own !== loads) return;
     const focused = $("subject-parts").contains(document.activeElement) && document.activeElement.textContent;
     $("subject-title").textContent = found.title;
-    Object.assign(label, { textContent: found.label?.[0] ?? "", className: `badge ${found.label?.[1] ?? ""}`, hidden: !found.label });
+    Object.assign(label, {
+      textContent: found.label?.[0] ?? "",
+      className: `badge ${found.label?.[1] ?? ""}`,
+      hidden: !found.label,
+    });
     $("subject-error").textContent = "";
     $("subject-parts").replaceChildren(...found.parts.filter(Boolean));
-    if (focused) ([...$("subject-parts").querySelectorAll("a, button")].find((one) => one.textContent === focused) ?? $("subject-title")).focus({ preventScroll: true });
+    if (focused)
+      (
+        [...$("subject-parts").querySelectorAll("a, button")].find((one) => one.textContent === focused) ??
+        $("subject-title")
+      ).focus({ preventScroll: true });
     map.showChosen(target, found.view);
     showChosenCourier(found.view?.found);
   } catch (problem) {
@@ -88,7 +131,10 @@ export function showSubject(target) {
   label.hidden = true;
   map.showChosen(shown);
   showChosenCourier(null);
-  if (!shown) { if (hadFocus) (document.querySelector(`.side a[href="${opener}"]`) ?? $("find")).focus({ preventScroll: true }); return; }
+  if (!shown) {
+    if (hadFocus) (document.querySelector(`.side a[href="${opener}"]`) ?? $("find")).focus({ preventScroll: true });
+    return;
+  }
   if (!hadFocus) opener = document.activeElement.getAttribute("href");
   $("subject-title").textContent = "…";
   $("subject-title").focus({ preventScroll: true });
@@ -96,10 +142,20 @@ export function showSubject(target) {
 }
 
 export function startPanel() {
-  $("subject-head").append(label, iconButton("close", gettext("Close"), () => choose(null)));
-  document.addEventListener("keydown", ({ key, target }) => { if (key === "Escape" && shown && !target.closest("dialog, input")) choose(null); });
-  onBoard(() => { if (shown && versionOf(shown) !== version) load(); });
+  $("subject-head").append(
+    label,
+    iconButton("close", gettext("Close"), () => choose(null)),
+  );
+  document.addEventListener("keydown", ({ key, target }) => {
+    if (key === "Escape" && shown && !target.closest("dialog, input")) choose(null);
+  });
+  onBoard(() => {
+    if (shown && versionOf(shown) !== version) load();
+  });
   // Times change without an event. Somebody who reads earlier entries keeps them.
-  setInterval(() => { if (!document.hidden && performance.now() > loadedMs + REFRESH_MS && !$("subject").querySelector("[data-in-use]")) load(); }, REFRESH_MS / 5);
+  setInterval(() => {
+    if (!document.hidden && performance.now() > loadedMs + REFRESH_MS && !$("subject").querySelector("[data-in-use]"))
+      load();
+  }, REFRESH_MS / 5);
   onChoice(showSubject);
 }

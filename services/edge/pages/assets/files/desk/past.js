@@ -6,8 +6,14 @@ import { exactTime, localTime, share, typedTime } from "/assets/shared/formats.j
 import { gettext } from "/assets/shared/language.js";
 
 // Playing shows a step of the market in each frame.
-const STEP_S = 60, FRAME_MS = 500, HOUR_S = 3600;
-let show = () => {}, now = 0, playing = false, asked = 0, run = 0;
+const STEP_S = 60,
+  FRAME_MS = 500,
+  HOUR_S = 3600;
+let show = () => {},
+  now = 0,
+  playing = false,
+  asked = 0,
+  run = 0;
 
 /** Whether the page shows an earlier moment, so that it must not draw the present. */
 export const inPast = () => "past" in document.body.dataset;
@@ -32,11 +38,15 @@ async function travel(seconds) {
   document.body.dataset.past = seconds;
   $("past").min = Math.min(Number($("past").min), seconds);
   showControls(seconds);
-  const path = inMarket("/live/past"), url = `${path}${path.includes("?") ? "&" : "?"}time=${seconds}`;
+  const path = inMarket("/live/past"),
+    url = `${path}${path.includes("?") ? "&" : "?"}time=${seconds}`;
   const chosen = () => number === asked && inPast(); // false once the viewer has chosen another moment
   let found = await readResponse(await fetch(url));
   while (chosen() && found.progress !== undefined) {
-    $("past-time").textContent = gettext("{time}: reading the market’s log, {share}", { time: exactTime(seconds), share: share(found.progress) });
+    $("past-time").textContent = gettext("{time}: reading the market’s log, {share}", {
+      time: exactTime(seconds),
+      share: share(found.progress),
+    });
     found = await readResponse(await fetch(url));
   }
   if (!chosen()) return;
@@ -49,9 +59,14 @@ async function travel(seconds) {
 
 /** Show a moment. After an error the page shows the present, so that no picture stands under a wrong time. */
 async function attempt(seconds) {
-  if (seconds >= now) { leavePast(); return; }
+  if (seconds >= now) {
+    leavePast();
+    return;
+  }
   const number = asked + 1;
-  try { await travel(seconds); } catch (problem) {
+  try {
+    await travel(seconds);
+  } catch (problem) {
     if (number !== asked) return;
     leavePast();
     $("past-error").textContent = problem.message;
@@ -62,7 +77,12 @@ async function play() {
   const mine = ++run; // another click ends the earlier loop
   setPlaying(!playing);
   while (playing && mine === run) {
-    await Promise.all([attempt(Number($("past").value) + STEP_S), new Promise((resolve) => { setTimeout(resolve, FRAME_MS); })]);
+    await Promise.all([
+      attempt(Number($("past").value) + STEP_S),
+      new Promise((resolve) => {
+        setTimeout(resolve, FRAME_MS);
+      }),
+    ]);
   }
 }
 
@@ -96,7 +116,9 @@ function jump(seconds) {
   attempt(seconds);
 }
 
-$("past").addEventListener("input", () => { $("past-time").textContent = exactTime(Number($("past").value)); });
+$("past").addEventListener("input", () => {
+  $("past-time").textContent = exactTime(Number($("past").value));
+});
 $("past").addEventListener("change", () => jump(Number($("past").value)));
 $("past").addEventListener("keydown", (event) => {
   const steps = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 }[event.key];
@@ -104,6 +126,8 @@ $("past").addEventListener("keydown", (event) => {
   event.preventDefault(); // the browser's own step is a second
   jump(Number($("past").value) + steps * STEP_S);
 });
-$("past-date").addEventListener("change", ({ target }) => { if (typedTime(target.value) > 0) jump(typedTime(target.value)); });
+$("past-date").addEventListener("change", ({ target }) => {
+  if (typedTime(target.value) > 0) jump(typedTime(target.value));
+});
 $("past-play").addEventListener("click", play);
 $("past-now").addEventListener("click", leavePast);

@@ -3,66 +3,149 @@ import { learnNames, nameOf } from "/assets/desk/board.js";
 import { loadListedCouriers } from "/assets/desk/courier_list.js";
 import { PHONE, newId } from "/assets/orders/fields.js";
 import { ask, requestId } from "/assets/shared/calls.js";
-import { attempting, button, choice, copyField, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
+import {
+  attempting,
+  button,
+  choice,
+  copyField,
+  el,
+  errorLine,
+  field,
+  openDialog,
+  toast,
+} from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
-const ROLES = [["courier", gettext("Courier")], ["client", gettext("Client or shop")], ["operator", gettext("Operator")], ["reviewer", gettext("Reviewer")], ["representative", gettext("Workers’ representative")]];
+const ROLES = [
+  ["courier", gettext("Courier")],
+  ["client", gettext("Client or shop")],
+  ["operator", gettext("Operator")],
+  ["reviewer", gettext("Reviewer")],
+  ["representative", gettext("Workers’ representative")],
+];
 const STATUSES = [
-  ["UNSPECIFIED", gettext("Not stated")], ["EMPLOYEE", gettext("Employee")], ["SELF_EMPLOYED", gettext("Self-employed")],
-  ["INTERMEDIARY", gettext("Through an agency or subcontractor")], ["MEMBER", gettext("Member of the co-operative")],
+  ["UNSPECIFIED", gettext("Not stated")],
+  ["EMPLOYEE", gettext("Employee")],
+  ["SELF_EMPLOYED", gettext("Self-employed")],
+  ["INTERMEDIARY", gettext("Through an agency or subcontractor")],
+  ["MEMBER", gettext("Member of the co-operative")],
 ].map(([name, text]) => [`EMPLOYMENT_STATUS_${name}`, text]);
 
 function profileFields({ displayName = "", phone = "" } = {}) {
-  const name = el("input", { required: true, maxlength: 100, value: displayName, autocomplete: "off", autofocus: true });
+  const name = el("input", {
+    required: true,
+    maxlength: 100,
+    value: displayName,
+    autocomplete: "off",
+    autofocus: true,
+  });
   const telephone = el("input", { ...PHONE, value: phone });
-  return { controls: [field(gettext("Name"), name), field(gettext("Phone"), telephone)], values: () => ({ displayName: name.value.trim(), phone: telephone.value.trim() }) };
+  return {
+    controls: [field(gettext("Name"), name), field(gettext("Phone"), telephone)],
+    values: () => ({ displayName: name.value.trim(), phone: telephone.value.trim() }),
+  };
 }
 
 function formDialog(title, controls, action, work) {
-  const problem = errorLine(), form = el("form", { onsubmit: attempting(problem, () => work(dialog, form)) }, ...controls, problem, el("div", { class: "buttons end" }, el("button", { class: "primary" }, action)));
+  const problem = errorLine(),
+    form = el(
+      "form",
+      { onsubmit: attempting(problem, () => work(dialog, form)) },
+      ...controls,
+      problem,
+      el("div", { class: "buttons end" }, el("button", { class: "primary" }, action)),
+    );
   const dialog = openDialog(title, form, "narrow");
 }
 
 async function invite(form, personId, role) {
-  const { link, qrImage } = await ask("AccessService/InvitePerson", { requestId: requestId(), operatorId: viewerId(), personId, roles: [role] });
-  const shown = el("div", { class: "stack" }, el("img", { class: "qr", src: qrImage, alt: gettext("QR code of the link") }),
-    copyField(gettext("Link"), link, gettext("It signs in one device, once, within 3 days. Give it only to {name}.", { name: nameOf(personId) })));
+  const { link, qrImage } = await ask("AccessService/InvitePerson", {
+    requestId: requestId(),
+    operatorId: viewerId(),
+    personId,
+    roles: [role],
+  });
+  const shown = el(
+    "div",
+    { class: "stack" },
+    el("img", { class: "qr", src: qrImage, alt: gettext("QR code of the link") }),
+    copyField(
+      gettext("Link"),
+      link,
+      gettext("It signs in one device, once, within 3 days. Give it only to {name}.", { name: nameOf(personId) }),
+    ),
+  );
   form.replaceWith(shown);
   shown.querySelector("button").focus();
 }
 
 /** Invite a new person. */
 export function openInvitation() {
-  const role = choice({}, ROLES), { controls, values } = profileFields();
+  const role = choice({}, ROLES),
+    { controls, values } = profileFields();
   let personId = "";
-  formDialog(gettext("Invite a new person"), [...controls, field(gettext("Role"), role)], gettext("Create the link"), async (_dialog, form) => {
-    personId ||= newId(values().displayName); // a second attempt makes no second person
-    const roles = ["courier", "client"].filter((name) => name === role.value);
-    learnNames([(await ask("PeopleService/SetProfile", { requestId: requestId(), personId, roles, ...values() })).profile]);
-    await Promise.all([invite(form, personId, role.value), loadListedCouriers()]);
-  });
+  formDialog(
+    gettext("Invite a new person"),
+    [...controls, field(gettext("Role"), role)],
+    gettext("Create the link"),
+    async (_dialog, form) => {
+      personId ||= newId(values().displayName); // a second attempt makes no second person
+      const roles = ["courier", "client"].filter((name) => name === role.value);
+      learnNames([
+        (await ask("PeopleService/SetProfile", { requestId: requestId(), personId, roles, ...values() })).profile,
+      ]);
+      await Promise.all([invite(form, personId, role.value), loadListedCouriers()]);
+    },
+  );
 }
 
 /** Return the buttons about a courier or client. ``done()``: runs after a change. */
 export function personButtons(profile, role, done) {
-  const { personId } = profile, name = nameOf(personId), explained = (text) => [el("p", {}, text)];
-  const titles = [role === "courier" ? gettext("Name, phone and status") : gettext("Name and phone"), gettext("New link"), gettext("Sign out everywhere")];
+  const { personId } = profile,
+    name = nameOf(personId),
+    explained = (text) => [el("p", {}, text)];
+  const titles = [
+    role === "courier" ? gettext("Name, phone and status") : gettext("Name and phone"),
+    gettext("New link"),
+    gettext("Sign out everywhere"),
+  ];
   const edit = () => {
-    const { controls, values } = profileFields(profile), status = choice({}, STATUSES);
+    const { controls, values } = profileFields(profile),
+      status = choice({}, STATUSES);
     status.value = profile.employmentStatus ?? status.value;
     if (role === "courier") controls.push(field(gettext("Employment status"), status));
     formDialog(titles[0], controls, gettext("Save"), async (dialog) => {
-      await ask("PeopleService/SetProfile", { requestId: requestId(), personId, roles: [...new Set([...profile.roles ?? [], role])], employmentStatus: status.value, ...values() });
+      await ask("PeopleService/SetProfile", {
+        requestId: requestId(),
+        personId,
+        roles: [...new Set([...(profile.roles ?? []), role])],
+        employmentStatus: status.value,
+        ...values(),
+      });
       dialog.close();
       await Promise.all([loadListedCouriers(), done()]);
     });
   };
-  const again = () => formDialog(titles[1], explained(gettext("The link signs in another device of {name}.", { name })), gettext("Create the link"), (_dialog, form) => invite(form, personId, role));
-  const end = () => formDialog(titles[2], explained(gettext("All devices and open invitations of {name} end at once. Their jobs stay with them.", { name })), titles[2], async (dialog) => {
-    await ask("AccessService/SignOut", { requestId: requestId(), operatorId: viewerId(), personId });
-    dialog.close();
-    toast(gettext("{action}: done.", { action: titles[2] }));
-  });
+  const again = () =>
+    formDialog(
+      titles[1],
+      explained(gettext("The link signs in another device of {name}.", { name })),
+      gettext("Create the link"),
+      (_dialog, form) => invite(form, personId, role),
+    );
+  const end = () =>
+    formDialog(
+      titles[2],
+      explained(
+        gettext("All devices and open invitations of {name} end at once. Their jobs stay with them.", { name }),
+      ),
+      titles[2],
+      async (dialog) => {
+        await ask("AccessService/SignOut", { requestId: requestId(), operatorId: viewerId(), personId });
+        dialog.close();
+        toast(gettext("{action}: done.", { action: titles[2] }));
+      },
+    );
   return [edit, again, end].map((open, place) => button(titles[place], open, { class: "small" }));
 }

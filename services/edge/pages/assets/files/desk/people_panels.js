@@ -11,7 +11,20 @@ import { openTariff } from "/assets/month/tariff.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, el, factList, table } from "/assets/shared/elements.js";
-import { epoch, localDate, number, placeName, plainName, seconds, shortTime, span, timestamp, vehicleName, when, words } from "/assets/shared/formats.js";
+import {
+  epoch,
+  localDate,
+  number,
+  placeName,
+  plainName,
+  seconds,
+  shortTime,
+  span,
+  timestamp,
+  vehicleName,
+  when,
+  words,
+} from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, market, minorUnits, money, moneyOf } from "/assets/shared/money.js";
 
@@ -28,8 +41,13 @@ async function loadProfile(personId) {
 
 /** Who owes what: "owes $6.00", "is owed $6.00" or "settled". */
 function balanceText({ balance }) {
-  const owed = minorUnits(balance?.minorUnits), amount = money(owed > 0 ? owed : -owed, currencyOf(balance));
-  return owed > 0 ? gettext("is owed {amount}", { amount }) : owed < 0 ? gettext("owes {amount}", { amount }) : gettext("settled");
+  const owed = minorUnits(balance?.minorUnits),
+    amount = money(owed > 0 ? owed : -owed, currencyOf(balance));
+  return owed > 0
+    ? gettext("is owed {amount}", { amount })
+    : owed < 0
+      ? gettext("owes {amount}", { amount })
+      : gettext("settled");
 }
 
 /** A link to a person's account, if it is open. */
@@ -38,67 +56,175 @@ async function accountFact(personId) {
   return [gettext("account"), account.balance?.minorUnits && linkTo("account", personId, balanceText(account))];
 }
 
-const documentText = ({ kind, expireTime }) => `${kind.replaceAll("_", " ")}${expireTime ? ` (${localDate(epoch(expireTime))})` : ""}`;
+const documentText = ({ kind, expireTime }) =>
+  `${kind.replaceAll("_", " ")}${expireTime ? ` (${localDate(epoch(expireTime))})` : ""}`;
 
-function courierFacts({ courier, livePosition: seen, offer, admission, jobs = [], reservedJobs = [], reservationOffers = [] }) {
+function courierFacts({
+  courier,
+  livePosition: seen,
+  offer,
+  admission,
+  jobs = [],
+  reservedJobs = [],
+  reservationOffers = [],
+}) {
   return [
-    [gettext("vehicle"), courier.profile && vehicleName(courier.profile.vehicleType)], [gettext("online since"), seen && shortTime(courier.onlineTime)],
-    [gettext("last position"), seen && gettext("{duration} ago", { duration: span(seconds(seen.age)) })], [gettext("phone silent since"), shortTime(courier.silentSince)],
-    [gettext("jobs completed"), courier.jobsCompleted && number(courier.jobsCompleted)], [gettext("open offer"), offer && moneyOf(offer.pay)],
+    [gettext("vehicle"), courier.profile && vehicleName(courier.profile.vehicleType)],
+    [gettext("online since"), seen && shortTime(courier.onlineTime)],
+    [gettext("last position"), seen && gettext("{duration} ago", { duration: span(seconds(seen.age)) })],
+    [gettext("phone silent since"), shortTime(courier.silentSince)],
+    [gettext("jobs completed"), courier.jobsCompleted && number(courier.jobsCompleted)],
+    [gettext("open offer"), offer && moneyOf(offer.pay)],
     [gettext("stated speed"), courier.profile?.speedMps && `${number(courier.profile.speedMps)} m/s`],
-    ...[...jobs, ...reservedJobs].flatMap((job) => pendingFacts(job, numberOf(job))), [gettext("offers to reserve"), reservationOffers.length && number(reservationOffers.length)],
-    [gettext("admitted"), shortTime(admission?.admitTime)], [gettext("documents"), admission?.documents?.map(documentText).join(", ")],
+    ...[...jobs, ...reservedJobs].flatMap((job) => pendingFacts(job, numberOf(job))),
+    [gettext("offers to reserve"), reservationOffers.length && number(reservationOffers.length)],
+    [gettext("admitted"), shortTime(admission?.admitTime)],
+    [gettext("documents"), admission?.documents?.map(documentText).join(", ")],
   ];
 }
 
 export async function courierPanel(courierId) {
   const [found, profile, account, recentJobs, past] = await Promise.all([
-    ask("CourierService/GetCourier", { courierId }), loadProfile(courierId), accountFact(courierId), listJobs({ courierId }), historyPart({ courierId })]);
-  const { courier, admission, admissionFaults = [], jobs = [] } = found, title = nameOf(courierId);
+    ask("CourierService/GetCourier", { courierId }),
+    loadProfile(courierId),
+    accountFact(courierId),
+    listJobs({ courierId }),
+    historyPart({ courierId }),
+  ]);
+  const { courier, admission, admissionFaults = [], jobs = [] } = found,
+    title = nameOf(courierId);
   // The board's jobs have the newest ETAs.
   const stops = stopItems(courier.plan, new Map(jobs.map((job) => [job.jobId, board.jobs.get(job.jobId) ?? job])));
   return {
-    title, label: courierState(found), view: { found },
-    parts: [needNotice(courierId), admissionFaults.length > 0 && el("p", { class: "notice warn" }, gettext("This courier cannot go online:"), " ", admissionFaults.join(" ")),
-      stops.length > 0 && stopList(stops), factList([[gettext("phone"), phoneLink(profile.phone)], ...courierFacts(found), account, [gettext("id"), profile.displayName && courierId]]),
-      actions({ title, courier, admission, recentJobs }, ...personButtons(profile, "courier", showChanges)), past],
+    title,
+    label: courierState(found),
+    view: { found },
+    parts: [
+      needNotice(courierId),
+      admissionFaults.length > 0 &&
+        el("p", { class: "notice warn" }, gettext("This courier cannot go online:"), " ", admissionFaults.join(" ")),
+      stops.length > 0 && stopList(stops),
+      factList([
+        [gettext("phone"), phoneLink(profile.phone)],
+        ...courierFacts(found),
+        account,
+        [gettext("id"), profile.displayName && courierId],
+      ]),
+      actions({ title, courier, admission, recentJobs }, ...personButtons(profile, "courier", showChanges)),
+      past,
+    ],
   };
 }
 
 export async function couriersPanel(ids) {
-  const couriers = ids.split(","), title = ngettext("{count} courier", "{count} couriers", couriers.length);
-  return { title, parts: [actions({ title, couriers }), el("ul", { class: "rows" }, ...couriers.map((id) => el("li", {}, linkTo("courier", id, nameOf(id)))))] };
+  const couriers = ids.split(","),
+    title = ngettext("{count} courier", "{count} couriers", couriers.length);
+  return {
+    title,
+    parts: [
+      actions({ title, couriers }),
+      el("ul", { class: "rows" }, ...couriers.map((id) => el("li", {}, linkTo("courier", id, nameOf(id))))),
+    ],
+  };
 }
 
 export async function clientPanel(clientId) {
-  const [profile, jobs, { status }, account] = await Promise.all([loadProfile(clientId), listJobs({ clientId }), ask("OperationsService/GetClientLimits", { clientId }), accountFact(clientId)]);
-  const own = Object.entries(status.ownLimits ?? {}).map(([name, value]) => `${LIMITS[name]}: ${number(value)}`).join(", "), title = nameOf(clientId);
-  const open = gettext("{count} of at most {limit}", { count: number(status.openJobCount ?? 0), limit: number(status.limits.openJobs) });
-  const more = [button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: showChanges }), { class: "small" }), button(gettext("Own prices"), () => openTariff(clientId), { class: "small" })];
+  const [profile, jobs, { status }, account] = await Promise.all([
+    loadProfile(clientId),
+    listJobs({ clientId }),
+    ask("OperationsService/GetClientLimits", { clientId }),
+    accountFact(clientId),
+  ]);
+  const own = Object.entries(status.ownLimits ?? {})
+      .map(([name, value]) => `${LIMITS[name]}: ${number(value)}`)
+      .join(", "),
+    title = nameOf(clientId);
+  const open = gettext("{count} of at most {limit}", {
+    count: number(status.openJobCount ?? 0),
+    limit: number(status.limits.openJobs),
+  });
+  const more = [
+    button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: showChanges }), { class: "small" }),
+    button(gettext("Own prices"), () => openTariff(clientId), { class: "small" }),
+  ];
   return {
-    title, label: [gettext("client"), ""],
-    parts: [factList([[gettext("phone"), phoneLink(profile.phone)], [gettext("usual pickup"), placeName(profile.place)], account, [LIMITS.openJobs, open], [gettext("own limits"), own], [gettext("id"), profile.displayName && clientId]]),
-      actions({ title, client: clientId, status }, ...more, ...personButtons(profile, "client", showChanges)), jobs.length > 0 && part(gettext("Jobs"), jobRows(jobs))],
+    title,
+    label: [gettext("client"), ""],
+    parts: [
+      factList([
+        [gettext("phone"), phoneLink(profile.phone)],
+        [gettext("usual pickup"), placeName(profile.place)],
+        account,
+        [LIMITS.openJobs, open],
+        [gettext("own limits"), own],
+        [gettext("id"), profile.displayName && clientId],
+      ]),
+      actions({ title, client: clientId, status }, ...more, ...personButtons(profile, "client", showChanges)),
+      jobs.length > 0 && part(gettext("Jobs"), jobRows(jobs)),
+    ],
   };
 }
 
 export async function accountPanel(personId) {
-  const [{ account, transfers = [] }] = await Promise.all([ask("PayService/GetAccount", { personId }), loadProfile(personId)]), erasure = account.postponedErasure;
-  const rows = transfers.slice(-PAGE).toReversed().map(({ kind, time, minorUnits: amount, rule }) => [shortTime(time), [words(plainName(kind, "PRICE_LINE_KIND_")), rule].filter(Boolean).join(", "), [money(amount, market.currency), "number"]]);
+  const [{ account, transfers = [] }] = await Promise.all([
+      ask("PayService/GetAccount", { personId }),
+      loadProfile(personId),
+    ]),
+    erasure = account.postponedErasure;
+  const rows = transfers
+    .slice(-PAGE)
+    .toReversed()
+    .map(({ kind, time, minorUnits: amount, rule }) => [
+      shortTime(time),
+      [words(plainName(kind, "PRICE_LINE_KIND_")), rule].filter(Boolean).join(", "),
+      [money(amount, market.currency), "number"],
+    ]);
   const title = nameOf(personId);
   return {
-    title, label: [gettext("account"), ""],
-    parts: [erasure && el("p", { class: "notice warn" }, gettext("This person has asked for erasure, which follows when the account is settled. The legal deadline is {time}.", { time: when(erasure.dueTime) })),
-      factList([[gettext("balance"), balanceText(account)], [gettext("open since"), shortTime(account.openTime)]]), actions({ title, account }),
-      rows.length > 0 && table(gettext("Latest changes of the balance"), [gettext("time"), gettext("line"), [gettext("amount"), "number"]], rows)],
+    title,
+    label: [gettext("account"), ""],
+    parts: [
+      erasure &&
+        el(
+          "p",
+          { class: "notice warn" },
+          gettext(
+            "This person has asked for erasure, which follows when the account is settled. The legal deadline is {time}.",
+            { time: when(erasure.dueTime) },
+          ),
+        ),
+      factList([
+        [gettext("balance"), balanceText(account)],
+        [gettext("open since"), shortTime(account.openTime)],
+      ]),
+      actions({ title, account }),
+      rows.length > 0 &&
+        table(
+          gettext("Latest changes of the balance"),
+          [gettext("time"), gettext("line"), [gettext("amount"), "number"]],
+          rows,
+        ),
+    ],
   };
 }
 
 export async function zonePanel(zone) {
-  const [{ pauses = [] }, jobs] = await Promise.all([ask("OversightService/GetZones"), listJobs({ zone, states: WITHOUT_COURIER })]), pause = pauses.find((one) => one.zone === zone);
+  const [{ pauses = [] }, jobs] = await Promise.all([
+      ask("OversightService/GetZones"),
+      listJobs({ zone, states: WITHOUT_COURIER }),
+    ]),
+    pause = pauses.find((one) => one.zone === zone);
   const intake = pause ? gettext("refused until {time}", { time: when(pause.untilTime) }) : gettext("accepted");
   return {
-    title: zone, label: [gettext("zone"), ""],
-    parts: [factList([[gettext("new jobs"), intake], [gettext("Reason"), pause?.reason]]), actions({ title: zone, zone, pause, waiting: jobs.length }), jobs.length > 0 && part(gettext("Waiting"), jobRows(jobs))],
+    title: zone,
+    label: [gettext("zone"), ""],
+    parts: [
+      factList([
+        [gettext("new jobs"), intake],
+        [gettext("Reason"), pause?.reason],
+      ]),
+      actions({ title: zone, zone, pause, waiting: jobs.length }),
+      jobs.length > 0 && part(gettext("Waiting"), jobRows(jobs)),
+    ],
   };
 }

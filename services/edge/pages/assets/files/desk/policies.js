@@ -5,7 +5,9 @@ import { seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
-let wanted = null, id = "", notice = 0;
+let wanted = null,
+  id = "",
+  notice = 0;
 
 function say(text, isError = false) {
   $("policy-error").textContent = isError ? text : "";
@@ -15,27 +17,61 @@ function say(text, isError = false) {
 /** Load the policy in force, and the presets. */
 export async function showPolicy() {
   try {
-    const [{ policy, announced }, { presets = [] }] = await Promise.all([ask("OversightService/GetPolicy", {}), ask("OversightService/ComparePolicy", {})]);
+    const [{ policy, announced }, { presets = [] }] = await Promise.all([
+      ask("OversightService/GetPolicy", {}),
+      ask("OversightService/ComparePolicy", {}),
+    ]);
     notice = seconds(policy.noticePeriod);
-    $("policy-now").textContent = [gettext("“{name}”, version {version}, is in force.", policy),
-      notice ? gettext("Changes take effect {duration} after their publication.", { duration: span(notice) }) : gettext("Changes take effect at once."),
-      announced && gettext("“{name}” takes effect at {time}. A new publication replaces it.", { name: announced.policy.name, time: when(announced.effectiveTime) })].join(" ");
-    $("policy-base").replaceChildren(...choice({}, [["", gettext("the policy in force")], ...presets.map((name) => [name, name])]).children);
+    $("policy-now").textContent = [
+      gettext("“{name}”, version {version}, is in force.", policy),
+      notice
+        ? gettext("Changes take effect {duration} after their publication.", { duration: span(notice) })
+        : gettext("Changes take effect at once."),
+      announced &&
+        gettext("“{name}” takes effect at {time}. A new publication replaces it.", {
+          name: announced.policy.name,
+          time: when(announced.effectiveTime),
+        }),
+    ].join(" ");
+    $("policy-base").replaceChildren(
+      ...choice({}, [["", gettext("the policy in force")], ...presets.map((name) => [name, name])]).children,
+    );
     $("policy-base").value = "";
-  } catch (problem) { say(problem.message, true); }
+  } catch (problem) {
+    say(problem.message, true);
+  }
 }
 
 async function compare(event) {
   event.preventDefault();
   try {
-    const { policy, differences = [] } = await ask("OversightService/ComparePolicy", { preset: $("policy-base").value, changes: $("policy-changes").value });
+    const { policy, differences = [] } = await ask("OversightService/ComparePolicy", {
+      preset: $("policy-base").value,
+      changes: $("policy-changes").value,
+    });
     [wanted, id] = [policy, requestId()];
-    const rows = differences.map((row) => [row.parameter, row.before || gettext("not set"), row.after || gettext("not set"), row.meaning ?? ""]);
-    $("policy-difference").replaceChildren(table(gettext("What changes"), [gettext("parameter"), gettext("in force"), gettext("new"), gettext("meaning")], rows));
-    $("publish").textContent = notice ? gettext("Publish with a notice of {duration}", { duration: span(notice) }) : gettext("Publish, in force at once");
+    const rows = differences.map((row) => [
+      row.parameter,
+      row.before || gettext("not set"),
+      row.after || gettext("not set"),
+      row.meaning ?? "",
+    ]);
+    $("policy-difference").replaceChildren(
+      table(
+        gettext("What changes"),
+        [gettext("parameter"), gettext("in force"), gettext("new"), gettext("meaning")],
+        rows,
+      ),
+    );
+    $("publish").textContent = notice
+      ? gettext("Publish with a notice of {duration}", { duration: span(notice) })
+      : gettext("Publish, in force at once");
     $("publish").hidden = $("policy-difference").hidden = !rows.length;
     say(rows.length ? "" : gettext("Nothing changes."));
-  } catch (problem) { changed(); say(problem.message, true); }
+  } catch (problem) {
+    changed();
+    say(problem.message, true);
+  }
 }
 
 async function publish() {
@@ -44,7 +80,9 @@ async function publish() {
     changed();
     say(gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) }));
     await showPolicy();
-  } catch (problem) { say(problem.message, true); }
+  } catch (problem) {
+    say(problem.message, true);
+  }
 }
 
 /** Forget the comparison, because the form has changed. */

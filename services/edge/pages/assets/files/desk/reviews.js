@@ -11,22 +11,58 @@ import { viewerId } from "/assets/shared/session.js";
 
 const SHOWN = 50;
 // The possible results, as [outcome and level, text]. A review of an account ends with a standing.
-const RESULTS = [["UPHELD", gettext("The decision stands")], ["OVERTURNED", gettext("Reverse the decision")]];
-const HOLDS = [["OVERTURNED", gettext("Release the money")], ["UPHELD", gettext("Refuse the money")]];
-const STANDINGS = [["OVERTURNED GOOD", gettext("The account is in good standing")], ["UPHELD WATCH", gettext("Watch the account")], ["UPHELD RESTRICTED", gettext("Restrict the account")], ["UPHELD ENDED", gettext("End the account")]];
-const KINDS = { REVIEW_KIND_STANDING: gettext("Standing"), REVIEW_KIND_CONTEST: gettext("Contest"), REVIEW_KIND_RATING: gettext("Rating"), REVIEW_KIND_PROGRESS: gettext("Progress report") };
-let waiting = [], checksum = -1, now = Date.now();
+const RESULTS = [
+  ["UPHELD", gettext("The decision stands")],
+  ["OVERTURNED", gettext("Reverse the decision")],
+];
+const HOLDS = [
+  ["OVERTURNED", gettext("Release the money")],
+  ["UPHELD", gettext("Refuse the money")],
+];
+const STANDINGS = [
+  ["OVERTURNED GOOD", gettext("The account is in good standing")],
+  ["UPHELD WATCH", gettext("Watch the account")],
+  ["UPHELD RESTRICTED", gettext("Restrict the account")],
+  ["UPHELD ENDED", gettext("End the account")],
+];
+const KINDS = {
+  REVIEW_KIND_STANDING: gettext("Standing"),
+  REVIEW_KIND_CONTEST: gettext("Contest"),
+  REVIEW_KIND_RATING: gettext("Rating"),
+  REVIEW_KIND_PROGRESS: gettext("Progress report"),
+};
+let waiting = [],
+  checksum = -1,
+  now = Date.now();
 
 const isHold = (review) => review.kind === "REVIEW_KIND_PROGRESS" && (review.heldPay ?? review.heldCharges);
-const titleOf = (review) => [isHold(review) ? gettext("Held money") : KINDS[review.kind] ?? gettext("Review"), nameOf(review.subjectId)].join(": ");
+const titleOf = (review) =>
+  [isHold(review) ? gettext("Held money") : (KINDS[review.kind] ?? gettext("Review")), nameOf(review.subjectId)].join(
+    ": ",
+  );
 
 const isLate = (review) => Date.parse(review.answerByTime) < now;
-const deadlineOf = (review) => (isLate(review) ? gettext("Overdue since {time}", { time: when(review.answerByTime) }) : gettext("Answer by {time}", { time: when(review.answerByTime) }));
+const deadlineOf = (review) =>
+  isLate(review)
+    ? gettext("Overdue since {time}", { time: when(review.answerByTime) })
+    : gettext("Answer by {time}", { time: when(review.answerByTime) });
 export const drawQueue = () => $("review-list").replaceChildren(...waiting.map(row));
 
 function row(review) {
-  const facts = [deadlineOf(review), review.claimedBy && gettext("claimed by {name}", { name: review.claimedBy })].filter(Boolean).join(" · ");
-  return el("li", { class: isLate(review) && "bad" }, linkTo("review", review.reviewId, el("strong", {}, titleOf(review)), el("span", { class: isLate(review) ? "error" : "quiet" }, facts), el("span", {}, review.statement)));
+  const facts = [deadlineOf(review), review.claimedBy && gettext("claimed by {name}", { name: review.claimedBy })]
+    .filter(Boolean)
+    .join(" · ");
+  return el(
+    "li",
+    { class: isLate(review) && "bad" },
+    linkTo(
+      "review",
+      review.reviewId,
+      el("strong", {}, titleOf(review)),
+      el("span", { class: isLate(review) ? "error" : "quiet" }, facts),
+      el("span", {}, review.statement),
+    ),
+  );
 }
 
 async function load() {
@@ -34,7 +70,10 @@ async function load() {
     ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }));
     $("reviews-text").textContent = waiting.length ? "" : gettext("No review waits for an answer.");
     drawQueue();
-  } catch (problem) { checksum = -1; $("reviews-text").textContent = problem.message; }
+  } catch (problem) {
+    checksum = -1;
+    $("reviews-text").textContent = problem.message;
+  }
 }
 
 /** Load the queue again if it has changed, and mark reviews that have become overdue. */
@@ -50,12 +89,24 @@ export async function showReviews(picture) {
 function ratingOf({ rating }) {
   if (!rating) return [];
   const tags = rating.tags?.map((tag) => plainName(tag, "")).join(", ");
-  return [factList([[gettext("Rating"), gettext("{count} of 5 stars", { count: rating.stars })], [gettext("given by"), rating.raterId], [gettext("tags"), tags], [gettext("comment"), rating.comment], [gettext("not counted because"), rating.excludedBecause]])];
+  return [
+    factList([
+      [gettext("Rating"), gettext("{count} of 5 stars", { count: rating.stars })],
+      [gettext("given by"), rating.raterId],
+      [gettext("tags"), tags],
+      [gettext("comment"), rating.comment],
+      [gettext("not counted because"), rating.excludedBecause],
+    ]),
+  ];
 }
 
 function evidenceOf({ review, decision }) {
   const parts = [...ratingOf(review), ...(decision ? explained(decision) : [])];
-  return el("section", { class: "evidence stack", "aria-label": gettext("Evidence") }, ...(parts.length ? parts : [el("p", {}, gettext("The statement above is the only evidence."))]));
+  return el(
+    "section",
+    { class: "evidence stack", "aria-label": gettext("Evidence") },
+    ...(parts.length ? parts : [el("p", {}, gettext("The statement above is the only evidence."))]),
+  );
 }
 
 /** Open a review. Claiming it shows the evidence, and reserves it for this reviewer for a while. */
@@ -65,45 +116,117 @@ export async function showReview(target) {
   box.hidden = target?.kind !== "review";
   if (box.hidden) return;
   if (!waiting.some((one) => one.reviewId === target.id)) await load();
-  const review = waiting.find((one) => one.reviewId === target.id), title = el("h2", { tabindex: "-1" }, review ? titleOf(review) : gettext("Review"));
+  const review = waiting.find((one) => one.reviewId === target.id),
+    title = el("h2", { tabindex: "-1" }, review ? titleOf(review) : gettext("Review"));
   box.replaceChildren(title);
   title.focus({ preventScroll: true });
   box.scrollIntoView({ block: "nearest" });
-  if (!review) { box.append(el("p", {}, gettext("This review is already decided, or does not exist."))); return; }
-  const problemLine = errorLine(), id = requestId();
-  const claim = el("button", { type: "button", onclick: async () => {
-    try {
-      const claimed = await ask("OversightService/ClaimReview", { requestId: id, reviewerId: viewerId(), reviewId: review.reviewId });
-      claim.remove();
-      problemLine.remove();
-      box.append(evidenceOf(claimed), decisionForm(claimed.review));
-      box.querySelector("form select").focus();
-    } catch (problem) { problemLine.textContent = problem.message; }
-  } }, gettext("Claim it and see the evidence"));
-  box.append(el("p", {}, deadlineOf(review), review.jobId && ". ", review.jobId && gettext("About job {job}.", { job: review.jobId })), el("blockquote", {}, review.statement), claim, problemLine);
+  if (!review) {
+    box.append(el("p", {}, gettext("This review is already decided, or does not exist.")));
+    return;
+  }
+  const problemLine = errorLine(),
+    id = requestId();
+  const claim = el(
+    "button",
+    {
+      type: "button",
+      onclick: async () => {
+        try {
+          const claimed = await ask("OversightService/ClaimReview", {
+            requestId: id,
+            reviewerId: viewerId(),
+            reviewId: review.reviewId,
+          });
+          claim.remove();
+          problemLine.remove();
+          box.append(evidenceOf(claimed), decisionForm(claimed.review));
+          box.querySelector("form select").focus();
+        } catch (problem) {
+          problemLine.textContent = problem.message;
+        }
+      },
+    },
+    gettext("Claim it and see the evidence"),
+  );
+  box.append(
+    el(
+      "p",
+      {},
+      deadlineOf(review),
+      review.jobId && ". ",
+      review.jobId && gettext("About job {job}.", { job: review.jobId }),
+    ),
+    el("blockquote", {}, review.statement),
+    claim,
+    problemLine,
+  );
 }
 
 function decisionForm(review) {
   const aboutAccount = review.kind === "REVIEW_KIND_STANDING";
   // No result is chosen at first: the reviewer decides, not a default.
   const options = [["", gettext("Choose a result")], ...(aboutAccount ? STANDINGS : isHold(review) ? HOLDS : RESULTS)];
-  const result = choice({ required: true, onchange: () => { paid.hidden = aboutAccount || result.value !== "OVERTURNED"; } }, options);
+  const result = choice(
+    {
+      required: true,
+      onchange: () => {
+        paid.hidden = aboutAccount || result.value !== "OVERTURNED";
+      },
+    },
+    options,
+  );
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
-  const amount = el("input", AMOUNT), paid = field(gettext("Compensation in {currency}", { currency: market.currency.code }), amount, isHold(review) ? gettext("In addition to the held money. Empty: none.") : gettext("For the loss from the decision. Empty: none."));
-  const problemLine = errorLine(), id = requestId();
+  const amount = el("input", AMOUNT),
+    paid = field(
+      gettext("Compensation in {currency}", { currency: market.currency.code }),
+      amount,
+      isHold(review)
+        ? gettext("In addition to the held money. Empty: none.")
+        : gettext("For the loss from the decision. Empty: none."),
+    );
+  const problemLine = errorLine(),
+    id = requestId();
   paid.hidden = true;
   const decide = async (event) => {
     event.preventDefault();
     const [outcome, level] = result.value.split(" ");
-    const request = { requestId: id, reviewerId: viewerId(), reviewId: review.reviewId, outcome: `REVIEW_OUTCOME_${outcome}`, reason: reason.value };
+    const request = {
+      requestId: id,
+      reviewerId: viewerId(),
+      reviewId: review.reviewId,
+      outcome: `REVIEW_OUTCOME_${outcome}`,
+      reason: reason.value,
+    };
     if (level) request.level = `STANDING_LEVEL_${level}`;
     if (!paid.hidden && amount.value) request.compensationMinorUnits = minorUnitsOf(amount.value);
     try {
       const decided = (await ask("OversightService/DecideReview", request)).review;
-      $("review").replaceChildren(el("p", { role: "status" }, decided.decideTime ? gettext("Decided. {name} can read your answer.", { name: nameOf(decided.subjectId) }) : gettext("Your opinion is stored. Another reviewer must decide too.")));
+      $("review").replaceChildren(
+        el(
+          "p",
+          { role: "status" },
+          decided.decideTime
+            ? gettext("Decided. {name} can read your answer.", { name: nameOf(decided.subjectId) })
+            : gettext("Your opinion is stored. Another reviewer must decide too."),
+        ),
+      );
       await load();
-    } catch (problem) { problemLine.textContent = problem.message; }
+    } catch (problem) {
+      problemLine.textContent = problem.message;
+    }
   };
-  return el("form", { onsubmit: decide, "aria-label": gettext("Decision") }, field(gettext("Result"), result, aboutAccount ? gettext("Only a human's decision can restrict or end an account.") : ""),
-    paid, field(gettext("Answer"), reason, gettext("The person reads it. At least 10 characters.")), problemLine, el("button", { class: "primary" }, gettext("Decide")));
+  return el(
+    "form",
+    { onsubmit: decide, "aria-label": gettext("Decision") },
+    field(
+      gettext("Result"),
+      result,
+      aboutAccount ? gettext("Only a human's decision can restrict or end an account.") : "",
+    ),
+    paid,
+    field(gettext("Answer"), reason, gettext("The person reads it. At least 10 characters.")),
+    problemLine,
+    el("button", { class: "primary" }, gettext("Decide")),
+  );
 }

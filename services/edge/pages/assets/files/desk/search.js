@@ -8,31 +8,68 @@ import { $, el } from "/assets/shared/elements.js";
 import { jobState } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-const DELAY_MS = 150, SHOWN = 20;
-let timer = 0, latest = 0;
+const DELAY_MS = 150,
+  SHOWN = 20;
+let timer = 0,
+  latest = 0;
 
-const result = (kind, id, name, fact) => el("li", {}, linkTo(kind, id, el("span", { class: "line" }, el("strong", { class: "cut" }, name), el("span", { class: "quiet" }, fact))));
+const result = (kind, id, name, fact) =>
+  el(
+    "li",
+    {},
+    linkTo(
+      kind,
+      id,
+      el("span", { class: "line" }, el("strong", { class: "cut" }, name), el("span", { class: "quiet" }, fact)),
+    ),
+  );
 
 async function find(text) {
-  const request = { filter: { text }, pageSize: SHOWN }, part = text.toLowerCase();
+  const request = { filter: { text }, pageSize: SHOWN },
+    part = text.toLowerCase();
   const [{ jobs = [] }, { couriers = [] }, { profiles = [] }] = await Promise.all([
-    ask("OperationsService/ListJobs", request), ask("OperationsService/ListCouriers", request), ask("PeopleService/ListProfiles", { text, pageSize: SHOWN })]);
+    ask("OperationsService/ListJobs", request),
+    ask("OperationsService/ListCouriers", request),
+    ask("PeopleService/ListProfiles", { text, pageSize: SHOWN }),
+  ]);
   learnNames(profiles);
-  const clients = new Set([...profiles.filter(({ roles }) => roles?.includes("client")).map(({ personId }) => personId), ...jobs.map(({ clientId }) => clientId).filter((id) => id.toLowerCase().includes(part))]);
-  const ids = jobs.map(({ jobId }) => jobId), rows = [
-    ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))),
-    ...couriers.map(({ courier: { courierId } }) => result("courier", courierId, nameOf(courierId), gettext("courier"))),
-    ...[...clients].map((id) => result("client", id, nameOf(id), gettext("client"))),
-    ...map.zoneNames.filter((name) => name.toLowerCase().includes(part)).slice(0, SHOWN).map((name) => result("zone", name, name, gettext("zone"))),
-  ];
-  const together = ids.length > 1 ? [el("li", { class: "more" }, linkTo("jobs", ids.join(","), gettext("Act on these {count} jobs", { count: ids.length })))] : [];
-  const counted = Math.max(jobs.length, couriers.length) === SHOWN ? gettext("Type more to see other results.") : gettext("{count} found", { count: rows.length });
+  const clients = new Set([
+    ...profiles.filter(({ roles }) => roles?.includes("client")).map(({ personId }) => personId),
+    ...jobs.map(({ clientId }) => clientId).filter((id) => id.toLowerCase().includes(part)),
+  ]);
+  const ids = jobs.map(({ jobId }) => jobId),
+    rows = [
+      ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))),
+      ...couriers.map(({ courier: { courierId } }) =>
+        result("courier", courierId, nameOf(courierId), gettext("courier")),
+      ),
+      ...[...clients].map((id) => result("client", id, nameOf(id), gettext("client"))),
+      ...map.zoneNames
+        .filter((name) => name.toLowerCase().includes(part))
+        .slice(0, SHOWN)
+        .map((name) => result("zone", name, name, gettext("zone"))),
+    ];
+  const together =
+    ids.length > 1
+      ? [
+          el(
+            "li",
+            { class: "more" },
+            linkTo("jobs", ids.join(","), gettext("Act on these {count} jobs", { count: ids.length })),
+          ),
+        ]
+      : [];
+  const counted =
+    Math.max(jobs.length, couriers.length) === SHOWN
+      ? gettext("Type more to see other results.")
+      : gettext("{count} found", { count: rows.length });
   return [[...rows, ...together], rows.length ? counted : gettext("Nothing found.")];
 }
 
 /** Show the results for the text in the field, or the job list if it is empty. */
 export async function search() {
-  const text = $("find").value.trim(), own = ++latest;
+  const text = $("find").value.trim(),
+    own = ++latest;
   clearTimeout(timer);
   const [rows, sentence] = text ? await find(text).catch((problem) => [[], problem.message]) : [[], ""];
   if (own !== latest) return; // the text has changed since
@@ -52,9 +89,17 @@ function move(event) {
 }
 
 export function startSearch() {
-  $("find").addEventListener("input", () => { clearTimeout(timer); timer = setTimeout(search, DELAY_MS); });
-  $("find-form").addEventListener("submit", (event) => { event.preventDefault(); search(); });
-  onChoice(() => { for (const link of $("found").querySelectorAll("a")) link.ariaCurrent = link.href === location.href ? "true" : null; });
+  $("find").addEventListener("input", () => {
+    clearTimeout(timer);
+    timer = setTimeout(search, DELAY_MS);
+  });
+  $("find-form").addEventListener("submit", (event) => {
+    event.preventDefault();
+    search();
+  });
+  onChoice(() => {
+    for (const link of $("found").querySelectorAll("a")) link.ariaCurrent = link.href === location.href ? "true" : null;
+  });
   for (const id of ["jobs", "couriers"]) $(id).addEventListener("keydown", move);
   document.addEventListener("keydown", (event) => {
     if (event.key !== "/" || event.target.closest("input, textarea, select, dialog")) return;

@@ -12,14 +12,23 @@ import { reportForm } from "/assets/shared/reports.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
-let me = "", statement = null, decisions = new Map(), nextPage = "", busy = false, again = false;
+let me = "",
+  statement = null,
+  decisions = new Map(),
+  nextPage = "",
+  busy = false,
+  again = false;
 
 // What the measures with a researcher's name mean for a courier, by slug.
 const MEANINGS = {
-  utilisation: gettext("Share of your online time on jobs"), unpaid_time: gettext("Share of your online time without pay"),
-  hourly_earnings_engaged: gettext("Without the time that you wait for jobs"), net_hourly_earnings: gettext("Earnings for an hour online, after the cost of driving"),
-  floor_top_up: gettext("What guarantees have added to your pay"), offer_frequency: gettext("How often you can choose a job"),
-  displaced_risk: gettext("Unpaid time because others were late or cancelled"), unpaid_commanded_time: gettext("Unpaid share of your time with an offer, with a job or in a queue"),
+  utilisation: gettext("Share of your online time on jobs"),
+  unpaid_time: gettext("Share of your online time without pay"),
+  hourly_earnings_engaged: gettext("Without the time that you wait for jobs"),
+  net_hourly_earnings: gettext("Earnings for an hour online, after the cost of driving"),
+  floor_top_up: gettext("What guarantees have added to your pay"),
+  offer_frequency: gettext("How often you can choose a job"),
+  displaced_risk: gettext("Unpaid time because others were late or cancelled"),
+  unpaid_commanded_time: gettext("Unpaid share of your time with an offer, with a job or in a queue"),
 };
 
 const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "").toLowerCase());
@@ -31,43 +40,94 @@ const SHORTEST_S = 60;
 const hourly = (amount, spent) => (spent < SHORTEST_S ? "–" : moneyOf(amount));
 
 async function loadStatement() {
-  statement = await ask("PayService/GetStatement", { workerId: me, period: { date: localDate(market.time), length: $("period").value } });
+  statement = await ask("PayService/GetStatement", {
+    workerId: me,
+    period: { date: localDate(market.time), length: $("period").value },
+  });
   drawHours();
-  const { total, tips, held, perOnlineHour, perEngagedHour, jobs, tasks } = statement, currency = currencyOf(total);
+  const { total, tips, held, perOnlineHour, perEngagedHour, jobs, tasks } = statement,
+    currency = currencyOf(total);
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
   figures($("pay-figures"), [
-    [gettext("total"), moneyOf(total)], [gettext("of which tips"), moneyOf(tips)], [gettext("jobs"), String(jobs ?? 0)],
+    [gettext("total"), moneyOf(total)],
+    [gettext("of which tips"), moneyOf(tips)],
+    [gettext("jobs"), String(jobs ?? 0)],
     ...(held?.minorUnits ? [[gettext("held for a review"), moneyOf(held)]] : []),
-    [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)], [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
+    [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)],
+    [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
   ]);
-  const lines = statement.lines ?? [], byLine = Map.groupBy(lines, lineOf);
-  $("pay-sums").replaceChildren(table(gettext("In this period"), [gettext("line"), [gettext("amount"), "number"]],
-    [...[...byLine].map(([name, found]) => [name, [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"]]), [gettext("total"), [moneyOf(total), "number"]]]));
-  $("pay-lines").replaceChildren(table(gettext("Newest first"), [gettext("time"), gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]], lines.toReversed().map((line) =>
-    [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
+  const lines = statement.lines ?? [],
+    byLine = Map.groupBy(lines, lineOf);
+  $("pay-sums").replaceChildren(
+    table(
+      gettext("In this period"),
+      [gettext("line"), [gettext("amount"), "number"]],
+      [
+        ...[...byLine].map(([name, found]) => [
+          name,
+          [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"],
+        ]),
+        [gettext("total"), [moneyOf(total), "number"]],
+      ],
+    ),
+  );
+  $("pay-lines").replaceChildren(
+    table(
+      gettext("Newest first"),
+      [gettext("time"), gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]],
+      lines
+        .toReversed()
+        .map((line) => [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]]),
+    ),
+  );
   drawAccount(currency);
 }
 
 function drawAccount(currency) {
-  const { account: { balance, postponedErasure } = {}, transfers = [] } = statement, owed = minorUnits(balance?.minorUnits);
+  const { account: { balance, postponedErasure } = {}, transfers = [] } = statement,
+    owed = minorUnits(balance?.minorUnits);
   $("account").textContent = [
     owed > 0 && gettext("You are owed {amount}.", { amount: money(owed, currency) }),
     owed < 0 && gettext("You owe {amount}.", { amount: money(-owed, currency) }),
-    postponedErasure && gettext("You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.", { time: when(postponedErasure.dueTime) }),
-  ].filter(Boolean).join(" ");
+    postponedErasure &&
+      gettext(
+        "You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.",
+        { time: when(postponedErasure.dueTime) },
+      ),
+  ]
+    .filter(Boolean)
+    .join(" ");
   $("transfers").hidden = !transfers.length;
-  $("transfers").replaceChildren(table(gettext("Cash and settlements"), [gettext("time"), gettext("line"), gettext("reference"), [gettext("amount"), "number"]], transfers.toReversed().map((line) =>
-    [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
+  $("transfers").replaceChildren(
+    table(
+      gettext("Cash and settlements"),
+      [gettext("time"), gettext("line"), gettext("reference"), [gettext("amount"), "number"]],
+      transfers
+        .toReversed()
+        .map((line) => [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]]),
+    ),
+  );
 }
 
-const timeAndJob = ({ time, jobId, jobNumber }) => el("div", {}, when(time), jobNumber && el("div", { class: "quiet job", title: jobId }, gettext("Job #{number}", { number: jobNumber })));
+const timeAndJob = ({ time, jobId, jobNumber }) =>
+  el(
+    "div",
+    {},
+    when(time),
+    jobNumber && el("div", { class: "quiet job", title: jobId }, gettext("Job #{number}", { number: jobNumber })),
+  );
 
 function drawHours() {
   if (!statement) return;
-  const atPickup = seconds(statement.atPickup), toPickup = seconds(statement.toPickup) - atPickup;
-  const rows = [["waiting for jobs", "free", seconds(statement.waiting)], ["en route to pickup", "to-pickup", toPickup], ["waiting at pickup", "at-pickup", atPickup], ["on job", "with-job", seconds(statement.withJob)]]
-    .map(([name, colour, value]) => ({ name: translatedName(name), colour, value, text: span(value) }));
+  const atPickup = seconds(statement.atPickup),
+    toPickup = seconds(statement.toPickup) - atPickup;
+  const rows = [
+    ["waiting for jobs", "free", seconds(statement.waiting)],
+    ["en route to pickup", "to-pickup", toPickup],
+    ["waiting at pickup", "at-pickup", atPickup],
+    ["on job", "with-job", seconds(statement.withJob)],
+  ].map(([name, colour, value]) => ({ name: translatedName(name), colour, value, text: span(value) }));
   const all = rows.reduce((sum, row) => sum + row.value, 0);
   const parts = rows.map((row) => `${row.text} ${row.name}`).join(", ");
   const sentence = gettext("{duration} online: {parts}.", { duration: span(all), parts });
@@ -88,10 +148,16 @@ async function askAdvice() {
     $("advice").replaceChildren(text);
     if (!advice) return;
     const place = [advice.centre.latitude, advice.centre.longitude].map((degrees = 0) => degrees.toFixed(4));
-    $("advice").append(" ", gettext("The advice lasts until {time}.", { time: when(advice.expireTime) }), " ",
-      el("a", { href: `geo:${place}` }, gettext("Centre of the area: {place}", { place: place.join(", ") })));
+    $("advice").append(
+      " ",
+      gettext("The advice lasts until {time}.", { time: when(advice.expireTime) }),
+      " ",
+      el("a", { href: `geo:${place}` }, gettext("Centre of the area: {place}", { place: place.join(", ") })),
+    );
   } catch (problem) {
-    $("advice").textContent = NOT_FREE.includes(problem.status) ? gettext("You can ask when you are online without a job.") : problem.message;
+    $("advice").textContent = NOT_FREE.includes(problem.status)
+      ? gettext("You can ask when you are online without a job.")
+      : problem.message;
   }
 }
 
@@ -100,28 +166,46 @@ async function askAdvice() {
 /** Run an action on decisions, and show its error above the list. */
 async function attempt(action) {
   $("decisions-error").textContent = "";
-  try { await action(); } catch (problem) { $("decisions-error").textContent = problem.message; }
+  try {
+    await action();
+  } catch (problem) {
+    $("decisions-error").textContent = problem.message;
+  }
 }
 
 function row(one) {
   const review = one.review && (one.review.answer ? gettext("answered") : gettext("contested"));
-  return el("li", {}, el("button", { type: "button", "data-decision": one.decisionId, onclick: () => attempt(() => openDecision(one)) },
-    el("span", { class: "sentence" }, ...decision.withQuotations(one.sentence)), el("span", { class: "quiet" }, [when(one.time), decision.kindOf(one), review].filter(Boolean).join(" · "))));
+  return el(
+    "li",
+    {},
+    el(
+      "button",
+      { type: "button", "data-decision": one.decisionId, onclick: () => attempt(() => openDecision(one)) },
+      el("span", { class: "sentence" }, ...decision.withQuotations(one.sentence)),
+      el("span", { class: "quiet" }, [when(one.time), decision.kindOf(one), review].filter(Boolean).join(" · ")),
+    ),
+  );
 }
 
 function drawDecisions() {
-  if (!$("decisions").contains(document.activeElement)) $("decisions").replaceChildren(...[...decisions.values()].map(row)); // keep the list while it has the keyboard focus
+  if (!$("decisions").contains(document.activeElement))
+    $("decisions").replaceChildren(...[...decisions.values()].map(row)); // keep the list while it has the keyboard focus
   $("more").hidden = !nextPage;
 }
 
-const listDecisions = (pageToken) => ask("TransparencyService/ListDecisions", { personId: me, pageSize: PAGE, pageToken });
+const listDecisions = (pageToken) =>
+  ask("TransparencyService/ListDecisions", { personId: me, pageSize: PAGE, pageToken });
 const byId = (rows) => rows.map((one) => [one.decisionId, one]);
 
 /** Put the newest decisions before the loaded ones. */
 async function loadDecisions() {
-  const page = await listDecisions(""), newest = page.decisions ?? [];
+  const page = await listDecisions(""),
+    newest = page.decisions ?? [];
   // If none of them is loaded, decisions may be missing between them and the loaded ones.
-  if (!newest.some((one) => decisions.has(one.decisionId))) { decisions.clear(); nextPage = page.nextPageToken ?? ""; }
+  if (!newest.some((one) => decisions.has(one.decisionId))) {
+    decisions.clear();
+    nextPage = page.nextPageToken ?? "";
+  }
   for (const one of newest) decisions.delete(one.decisionId);
   decisions = new Map([...byId(newest), ...decisions]);
   drawDecisions();
@@ -141,14 +225,30 @@ async function openDecision({ decisionId }) {
 }
 
 function contestForm(decisionId) {
-  const statement = el("textarea", { rows: 3, maxlength: 2000, required: true }), problem = errorLine(), result = el("p", { id: "contested", role: "status" });
+  const statement = el("textarea", { rows: 3, maxlength: 2000, required: true }),
+    problem = errorLine(),
+    result = el("p", { id: "contested", role: "status" });
   const onsubmit = attempting(problem, async () => {
-    const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", { requestId: `contest:${decisionId}`, personId: me, decisionId, statement: statement.value });
+    const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", {
+      requestId: `contest:${decisionId}`,
+      personId: me,
+      decisionId,
+      statement: statement.value,
+    });
     form.remove();
-    result.textContent = gettext("A human will answer by {time} (review {id}).", { time: when(answerByTime), id: reviewId });
+    result.textContent = gettext("A human will answer by {time} (review {id}).", {
+      time: when(answerByTime),
+      id: reviewId,
+    });
     await loadDecisions();
   });
-  const form = el("form", { id: "contest", onsubmit }, field(gettext("What is wrong with it? A human will answer in writing."), statement), problem, el("button", {}, gettext("Contest this decision")));
+  const form = el(
+    "form",
+    { id: "contest", onsubmit },
+    field(gettext("What is wrong with it? A human will answer in writing."), statement),
+    problem,
+    el("button", {}, gettext("Contest this decision")),
+  );
   return el("div", {}, form, result);
 }
 
@@ -160,29 +260,64 @@ async function loadStanding() {
 }
 
 async function loadMeasures() {
-  const { measures, currencyCode, currencyDigits, guarantees, comparison } = await ask("TransparencyService/GetMyMeasures", { courierId: me });
+  const { measures, currencyCode, currencyDigits, guarantees, comparison } = await ask(
+    "TransparencyService/GetMyMeasures",
+    { courierId: me },
+  );
   const currency = { code: currencyCode, digits: currencyDigits ?? 0 };
-  const rows = (measures ?? []).flatMap((one) => (one.values ?? []).map((part, place) => [
-    el("div", {}, part.name === "all" ? translatedName(one.name) : gettext("{measure}: {part}", { measure: translatedName(one.name), part: words(part.name) }), !place && MEANINGS[one.slug] ? el("div", { class: "quiet" }, MEANINGS[one.slug]) : null),
-    [measured(part.minorUnits ?? part.value, one.unit, part.name, currency), "number"],
-    [part.market == null ? "" : measured(part.market, one.unit, part.name, currency), "number"]]));
-  $("measures").replaceChildren(table(gettext("A cell is empty if there is nothing to compare, or if it would describe fewer than ten people"), [gettext("measure"), [gettext("mine"), "number"], [gettext("all couriers"), "number"]], rows));
-  const topUp = (measures ?? []).find((one) => one.slug === "floor_top_up")?.values.find((part) => part.name === "minor_units");
-  const added = gettext("Guarantees have added {amount} so far, in the lines called “top up”.", { amount: money(topUp?.minorUnits, currency) });
-  $("floor").textContent = [...(guarantees?.length ? guarantees : [gettext("The policy guarantees no pay beyond the price of each job.")]), comparison, added].filter(Boolean).join(" ");
+  const rows = (measures ?? []).flatMap((one) =>
+    (one.values ?? []).map((part, place) => [
+      el(
+        "div",
+        {},
+        part.name === "all"
+          ? translatedName(one.name)
+          : gettext("{measure}: {part}", { measure: translatedName(one.name), part: words(part.name) }),
+        !place && MEANINGS[one.slug] ? el("div", { class: "quiet" }, MEANINGS[one.slug]) : null,
+      ),
+      [measured(part.minorUnits ?? part.value, one.unit, part.name, currency), "number"],
+      [part.market == null ? "" : measured(part.market, one.unit, part.name, currency), "number"],
+    ]),
+  );
+  $("measures").replaceChildren(
+    table(
+      gettext("A cell is empty if there is nothing to compare, or if it would describe fewer than ten people"),
+      [gettext("measure"), [gettext("mine"), "number"], [gettext("all couriers"), "number"]],
+      rows,
+    ),
+  );
+  const topUp = (measures ?? [])
+    .find((one) => one.slug === "floor_top_up")
+    ?.values.find((part) => part.name === "minor_units");
+  const added = gettext("Guarantees have added {amount} so far, in the lines called “top up”.", {
+    amount: money(topUp?.minorUnits, currency),
+  });
+  $("floor").textContent = [
+    ...(guarantees?.length ? guarantees : [gettext("The policy guarantees no pay beyond the price of each job.")]),
+    comparison,
+    added,
+  ]
+    .filter(Boolean)
+    .join(" ");
 }
 
 // --- all together
 
 async function load() {
-  if (busy) { again = true; return; }
+  if (busy) {
+    again = true;
+    return;
+  }
   busy = true;
   // Show a problem last, because a part that has arrived later would replace it.
   const parts = await Promise.allSettled([loadStatement(), loadDecisions(), loadStanding(), loadMeasures()]);
   const problem = parts.find(({ status }) => status === "rejected")?.reason;
   if (problem) $("hours-text").textContent = problem.message;
   busy = false;
-  if (again) { again = false; await load(); }
+  if (again) {
+    again = false;
+    await load();
+  }
 }
 
 function showChange({ time, time_zone: timeZone }) {
@@ -201,6 +336,18 @@ const viewer = await startPage(["courier", "client"]);
 me = viewer.person_id;
 $("worker-name").textContent = me;
 $("waiting").hidden = viewer.role !== "courier";
-if (viewer.role === "courier") document.querySelector(".bar").prepend(el("a", { id: "back", class: "button", href: inMarket("/courier"), "aria-label": gettext("Back to my jobs") }, icon("back")));
-if (viewer.role === "courier") followPolicy(reportForm(gettext("Full notice (PDF)"), () => ({ kind: "REPORT_KIND_NOTICE", format: "REPORT_FORMAT_PDF" })));
+if (viewer.role === "courier")
+  document
+    .querySelector(".bar")
+    .prepend(
+      el(
+        "a",
+        { id: "back", class: "button", href: inMarket("/courier"), "aria-label": gettext("Back to my jobs") },
+        icon("back"),
+      ),
+    );
+if (viewer.role === "courier")
+  followPolicy(
+    reportForm(gettext("Full notice (PDF)"), () => ({ kind: "REPORT_KIND_NOTICE", format: "REPORT_FORMAT_PDF" })),
+  );
 feed(inMarket("/me/feed"), { changed: showChange });

@@ -9,33 +9,81 @@ import { followPolicy } from "/assets/shared/notice.js";
 import { reportForm } from "/assets/shared/reports.js";
 
 function row({ name, formula, unit, values = [] }) {
-  const lines = values.map((part) => el("div", {}, values.length > 1 || part.name !== "all" ? `${words(part.name)}: ` : "",
-    el("strong", {}, measured(part.minorUnits ?? part.value, unit, part.name, market.currency))));
-  return [el("div", {}, translatedName(name), el("div", { class: "quiet", lang: "en" }, formula)), el("div", {}, ...(lines.length ? lines : ["–"]))];
+  const lines = values.map((part) =>
+    el(
+      "div",
+      {},
+      values.length > 1 || part.name !== "all" ? `${words(part.name)}: ` : "",
+      el("strong", {}, measured(part.minorUnits ?? part.value, unit, part.name, market.currency)),
+    ),
+  );
+  return [
+    el("div", {}, translatedName(name), el("div", { class: "quiet", lang: "en" }, formula)),
+    el("div", {}, ...(lines.length ? lines : ["–"])),
+  ];
 }
 
 async function showMeasures() {
   const [{ time, measures }] = await Promise.all([ask("TransparencyService/GetMarketMeasures"), loadMarket()]);
-  if (!measures) { $("measures-text").textContent = gettext("Not shown until ten couriers have completed a job."); return; }
+  if (!measures) {
+    $("measures-text").textContent = gettext("Not shown until ten couriers have completed a job.");
+    return;
+  }
   $("measures-text").textContent = gettext("As of {time}", { time: exactTime(epoch(time)) });
-  const caption = gettext("A dash means that nothing of the kind has happened yet, or that it could describe fewer than ten people");
-  $("measures").append(...Object.entries(FAMILY_NAMES).map(([family, title], place) => el("details", { open: !place }, el("summary", {}, title),
-    table(caption, [gettext("measure"), gettext("value")], measures.filter((one) => one.family === family).map(row)))));
+  const caption = gettext(
+    "A dash means that nothing of the kind has happened yet, or that it could describe fewer than ten people",
+  );
+  $("measures").append(
+    ...Object.entries(FAMILY_NAMES).map(([family, title], place) =>
+      el(
+        "details",
+        { open: !place },
+        el("summary", {}, title),
+        table(
+          caption,
+          [gettext("measure"), gettext("value")],
+          measures.filter((one) => one.family === family).map(row),
+        ),
+      ),
+    ),
+  );
 }
 
 function documentsForm() {
-  const kind = choice({}, [["REPORT_KIND_NOTICE", gettext("Notice of automated systems")],
-    ["REPORT_KIND_EVALUATION", gettext("Evaluation of automated decisions")], ["REPORT_KIND_AUTHORITY", gettext("Report on platform work")]]);
-  const format = choice({}, ["PDF", "HTML", "JSON"].map((name) => [`REPORT_FORMAT_${name}`, name]));
+  const kind = choice({}, [
+    ["REPORT_KIND_NOTICE", gettext("Notice of automated systems")],
+    ["REPORT_KIND_EVALUATION", gettext("Evaluation of automated decisions")],
+    ["REPORT_KIND_AUTHORITY", gettext("Report on platform work")],
+  ]);
+  const format = choice(
+    {},
+    ["PDF", "HTML", "JSON"].map((name) => [`REPORT_FORMAT_${name}`, name]),
+  );
   // Some browsers show a text field instead of a calendar.
-  const [first, last] = [1, 2].map(() => el("input", { type: "month", pattern: "2\\d{3}-(0[1-9]|1[0-2])", placeholder: "2027-01" }));
-  first.addEventListener("change", () => { last.min = first.value; });
+  const [first, last] = [1, 2].map(() =>
+    el("input", { type: "month", pattern: "2\\d{3}-(0[1-9]|1[0-2])", placeholder: "2027-01" }),
+  );
+  first.addEventListener("change", () => {
+    last.min = first.value;
+  });
   const request = () => ({ kind: kind.value, format: format.value, firstMonth: first.value, lastMonth: last.value });
-  return reportForm(gettext("Download"), request, field(gettext("Document"), kind), el("div", { class: "fields" },
-    field(gettext("First month"), first, gettext("Empty: from the start")), field(gettext("Last month"), last, gettext("Empty: until now")), field(gettext("Format"), format)));
+  return reportForm(
+    gettext("Download"),
+    request,
+    field(gettext("Document"), kind),
+    el(
+      "div",
+      { class: "fields" },
+      field(gettext("First month"), first, gettext("Empty: from the start")),
+      field(gettext("Last month"), last, gettext("Empty: until now")),
+      field(gettext("Format"), format),
+    ),
+  );
 }
 
 await startPage(["operator", "researcher", "representative"]);
 $("documents").append(documentsForm());
 followPolicy();
-showMeasures().catch((problem) => { $("measures-text").textContent = problem.message; });
+showMeasures().catch((problem) => {
+  $("measures-text").textContent = problem.message;
+});

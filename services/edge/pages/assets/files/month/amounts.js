@@ -9,33 +9,61 @@ export const amountText = (amount) => money(amount, market.currency);
 export const nameOf = (period) => period.displayName || period.personId;
 
 /** An amount as people type it: without the currency, and without separators of thousands. */
-export const typedAmount = (amount, { digits } = market.currency) => (
-  new Intl.NumberFormat(locale, { minimumFractionDigits: digits, useGrouping: false, numberingSystem: "latn" }).format(`${minorUnits(amount)}e-${digits}`));
+export const typedAmount = (amount, { digits } = market.currency) =>
+  new Intl.NumberFormat(locale, { minimumFractionDigits: digits, useGrouping: false, numberingSystem: "latn" }).format(
+    `${minorUnits(amount)}e-${digits}`,
+  );
 
 /** A month such as 2027-01 in words. */
-export const monthName = (month) => new Intl.DateTimeFormat(locale, { month: "long", year: "numeric", timeZone: "UTC" }).format(Date.parse(`${month}-01`));
+export const monthName = (month) =>
+  new Intl.DateTimeFormat(locale, { month: "long", year: "numeric", timeZone: "UTC" }).format(
+    Date.parse(`${month}-01`),
+  );
 
 /** Return the [name, heading] of the columns in which any of the rows has an amount. The fares or the pay and the total are always there. */
 export function columnsOf(account, rows) {
   const columns = {
-    work: account === CLIENT ? gettext("Fares") : gettext("Pay"), cancellations: gettext("Cancellations"), guarantees: gettext("Guarantees"), tips: gettext("Tips"),
-    expenses: gettext("Expenses"), adjustments: gettext("Adjustments"), refunds: gettext("Refunds"), cashFares: gettext("Fares in cash"), cashOnDelivery: gettext("Cash on delivery"),
-    paidAtOnce: gettext("Paid at once"), total: gettext("Total"), tax: gettext("Tax included"), held: gettext("Held, not counted"), payments: gettext("Payments"), writeOffs: gettext("Written off"),
+    work: account === CLIENT ? gettext("Fares") : gettext("Pay"),
+    cancellations: gettext("Cancellations"),
+    guarantees: gettext("Guarantees"),
+    tips: gettext("Tips"),
+    expenses: gettext("Expenses"),
+    adjustments: gettext("Adjustments"),
+    refunds: gettext("Refunds"),
+    cashFares: gettext("Fares in cash"),
+    cashOnDelivery: gettext("Cash on delivery"),
+    paidAtOnce: gettext("Paid at once"),
+    total: gettext("Total"),
+    tax: gettext("Tax included"),
+    held: gettext("Held, not counted"),
+    payments: gettext("Payments"),
+    writeOffs: gettext("Written off"),
   };
-  return Object.entries(columns).filter(([name]) => ["work", "total"].includes(name) || rows.some(({ amounts }) => minorUnits(amounts[name])));
+  return Object.entries(columns).filter(
+    ([name]) => ["work", "total"].includes(name) || rows.some(({ amounts }) => minorUnits(amounts[name])),
+  );
 }
 
 const KINDS = { total: "sum", tax: "aside", held: "aside" };
 
 /** Return the heads of the columns for `table`. */
-export const headsOf = (columns) => columns.map(([name, heading]) => [heading, `number amount ${KINDS[name] ?? "part"}`]);
+export const headsOf = (columns) =>
+  columns.map(([name, heading]) => [heading, `number amount ${KINDS[name] ?? "part"}`]);
 
 /** Return the cells of a row's amounts for `table`. Amounts of 0 are left blank, except the total. */
-export const cellsOf = (columns, amounts) => columns.map(([name]) => [minorUnits(amounts[name]) || name === "total" ? amountText(amounts[name]) : "", `number amount ${KINDS[name] ?? "part"}`]);
+export const cellsOf = (columns, amounts) =>
+  columns.map(([name]) => [
+    minorUnits(amounts[name]) || name === "total" ? amountText(amounts[name]) : "",
+    `number amount ${KINDS[name] ?? "part"}`,
+  ]);
 
 /** Put a table into a box that scrolls sideways, also by keyboard. ``hasSums``: its last row holds the sums. */
 export function framed(table, hasSums) {
   table.caption.className = "unseen";
   if (hasSums) table.createTFoot().append(table.tBodies[0].lastElementChild);
-  return el("div", { class: "scrolls month-table", tabindex: "0", role: "group", "aria-label": table.caption.textContent }, table);
+  return el(
+    "div",
+    { class: "scrolls month-table", tabindex: "0", role: "group", "aria-label": table.caption.textContent },
+    table,
+  );
 }

@@ -24,16 +24,38 @@ export async function wholeList(method, request, name) {
 /** Save a month as a CSV file, in the form that spreadsheets expect in the page's language. */
 export async function download(month, byJob, personId = "") {
   const pages = await pagesOf("PayService/ExportMonth", { month, personId, byJob, decimalComma: language !== "en" });
-  saveFile(`${[month, personId, byJob ? "jobs" : "summary"].filter(Boolean).join("-")}.csv`, "text/csv", pages.map((page) => page.csv ?? ""));
+  saveFile(
+    `${[month, personId, byJob ? "jobs" : "summary"].filter(Boolean).join("-")}.csv`,
+    "text/csv",
+    pages.map((page) => page.csv ?? ""),
+  );
 }
 
 /** Settle periods with the amounts that the page shows. ``partMinorUnits``: only this much of each. */
 export async function settle(month, shown, { partMinorUnits, reference, release } = {}) {
-  const periods = shown.map(({ personId, account, amounts, lastSequence }) => ({ personId, account, openMinorUnits: amounts.open, lastSequence, partMinorUnits }));
+  const periods = shown.map(({ personId, account, amounts, lastSequence }) => ({
+    personId,
+    account,
+    openMinorUnits: amounts.open,
+    lastSequence,
+    partMinorUnits,
+  }));
   for (let start = 0; start < periods.length; start += PAGE_SIZE) {
-    const request = { requestId: requestId(), operatorId: viewerId(), reason: monthName(month), month, reference, release, periods: periods.slice(start, start + PAGE_SIZE) };
+    const request = {
+      requestId: requestId(),
+      operatorId: viewerId(),
+      reason: monthName(month),
+      month,
+      reference,
+      release,
+      periods: periods.slice(start, start + PAGE_SIZE),
+    };
     await ask("OperationsService/SettleMonth", request).catch((problem) => {
-      throw problem.code === "failed_precondition" ? new Error(gettext("An amount has changed meanwhile, so it was not settled. Check the new amounts, and try again.")) : problem;
+      throw problem.code === "failed_precondition"
+        ? new Error(
+            gettext("An amount has changed meanwhile, so it was not settled. Check the new amounts, and try again."),
+          )
+        : problem;
     });
   }
 }

@@ -7,7 +7,13 @@ import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
 export const DELIVERY = "JOB_KIND_DELIVERY";
-export const PHONE = { type: "tel", maxlength: 32, pattern: "[+\\(0-9][0-9 \\(\\).\\/\\-]{2,31}", title: gettext("Write digits, such as +376 123 456."), autocomplete: "off" };
+export const PHONE = {
+  type: "tel",
+  maxlength: 32,
+  pattern: "[+\\(0-9][0-9 \\(\\).\\/\\-]{2,31}",
+  title: gettext("Write digits, such as +376 123 456."),
+  autocomplete: "off",
+};
 const POSITION = /^(-?\d+\.\d+)\s*[,; ]\s*(-?\d+\.\d+)$/;
 
 // --- Errors
@@ -15,36 +21,51 @@ const POSITION = /^(-?\d+\.\d+)\s*[,; ]\s*(-?\d+\.\d+)$/;
 const PAST = gettext("This time has passed. Choose a later one.");
 // By the reason of an error. For other reasons, the server's English sentence says more than a translation could.
 const SENTENCES = {
-  ADDRESS_UNCLEAR: gettext("The map has no clear match for this address."), ADDRESS_NOT_FOUND: gettext("This address is not on the map."),
-  NO_ADDRESS: gettext("Write where the job goes."), NO_PICKUP: gettext("Set the usual pickup above, or add a column for it."),
+  ADDRESS_UNCLEAR: gettext("The map has no clear match for this address."),
+  ADDRESS_NOT_FOUND: gettext("This address is not on the map."),
+  NO_ADDRESS: gettext("Write where the job goes."),
+  NO_PICKUP: gettext("Set the usual pickup above, or add a column for it."),
   NO_GEOCODER: gettext("This market cannot search addresses. Use the map, or write latitude and longitude."),
-  NO_START: gettext("For a later day, say when the job can begin."), PAST_SCHEDULE: PAST,
+  NO_START: gettext("For a later day, say when the job can begin."),
+  PAST_SCHEDULE: PAST,
   PAST_PROMISE: gettext("This time has passed, or is before the job can begin."),
-  BAD_AMOUNT: gettext("Write an amount such as 12.50, without a thousands separator."), BAD_PROOF: gettext("Write code, photo or signature, or nothing."),
+  BAD_AMOUNT: gettext("Write an amount such as 12.50, without a thousands separator."),
+  BAD_PROOF: gettext("Write code, photo or signature, or nothing."),
   REFERENCE_REPEATED: gettext("Another row has the same reference. Give each order its own."),
 };
-export const sentenceOf = (reason, fallback) => SENTENCES[reason] ?? `${fallback.charAt(0).toUpperCase()}${fallback.slice(1)}`;
+export const sentenceOf = (reason, fallback) =>
+  SENTENCES[reason] ?? `${fallback.charAt(0).toUpperCase()}${fallback.slice(1)}`;
 
-const detailOf = (problem, type) => problem.details?.find((detail) => detail.type === `google.rpc.${type}`)?.debug ?? {};
+const detailOf = (problem, type) =>
+  problem.details?.find((detail) => detail.type === `google.rpc.${type}`)?.debug ?? {};
 export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
 
 /** Return [path of a field, sentence] for each violation of a failed call. The path is empty if the error names no field. */
-export const violationsOf = (problem) => (detailOf(problem, "BadRequest").fieldViolations ?? [{ description: problem.message }])
-  .map(({ field: path = "", description }) => [path, sentenceOf(reasonOf(problem), description)]);
+export const violationsOf = (problem) =>
+  (detailOf(problem, "BadRequest").fieldViolations ?? [{ description: problem.message }]).map(
+    ({ field: path = "", description }) => [path, sentenceOf(reasonOf(problem), description)],
+  );
 
 // --- Places
 
 /** A field whose `place` is a chosen address, or null. `isRough`: only its street is on the map. ``changed()``: runs for each change by the viewer. */
 export class AddressField {
-  place = null; isRough = false;
+  place = null;
+  isRough = false;
 
   /** ``near()``: returns a position whose surroundings come first, if there is one. */
   constructor(label, changed, near = () => undefined) {
     this.input = el("input", { maxlength: 200, placeholder: gettext("Street and number, or a name") });
-    this.element = combobox(label, this.input, (text, signal) => searchAddresses(text, near(), signal), (found) => {
-      if (found) this.set(found.place); else Object.assign(this, { place: null, isRough: false });
-      changed();
-    });
+    this.element = combobox(
+      label,
+      this.input,
+      (text, signal) => searchAddresses(text, near(), signal),
+      (found) => {
+        if (found) this.set(found.place);
+        else Object.assign(this, { place: null, isRough: false });
+        changed();
+      },
+    );
   }
 
   set(place, isRough = Boolean(place?.approximate)) {
@@ -55,18 +76,33 @@ export class AddressField {
 
 async function searchAddresses(text, near, signal) {
   const [, latitude, longitude] = text.match(POSITION) ?? [];
-  if (latitude) return [{ title: text, detail: gettext("latitude and longitude"), value: { place: { position: { latitude: Number(latitude), longitude: Number(longitude) } } } }];
+  if (latitude)
+    return [
+      {
+        title: text,
+        detail: gettext("latitude and longitude"),
+        value: { place: { position: { latitude: Number(latitude), longitude: Number(longitude) } } },
+      },
+    ];
   if (text.length < 2) return [];
-  const { addresses = [] } = await ask("JobService/SearchAddresses", { text, near }, signal).catch((problem) => { throw new Error(violationsOf(problem)[0][1]); });
-  return addresses.length ? addresses.map(({ place, name, houseNumber = "", area = "" }) => (
-    { title: `${name} ${houseNumber}`.trim(), detail: area, value: { place } })) : SENTENCES.ADDRESS_NOT_FOUND;
+  const { addresses = [] } = await ask("JobService/SearchAddresses", { text, near }, signal).catch((problem) => {
+    throw new Error(violationsOf(problem)[0][1]);
+  });
+  return addresses.length
+    ? addresses.map(({ place, name, houseNumber = "", area = "" }) => ({
+        title: `${name} ${houseNumber}`.trim(),
+        detail: area,
+        value: { place },
+      }))
+    : SENTENCES.ADDRESS_NOT_FOUND;
 }
 
 // --- Clients
 
 /** A field whose `profile` is the chosen client, or null. An operator can also name a new one. A client sees no field. */
 export class ClientField {
-  profile = null; #isNew = false;
+  profile = null;
+  #isNew = false;
 
   /** ``changed()``: runs when the profile has changed, also once that of ``clientId`` is loaded. */
   constructor(clientId, changed) {
@@ -81,20 +117,43 @@ export class ClientField {
       changed();
     };
     phoneField.hidden = true;
-    this.element = el("div", { class: "fields", hidden: clientId === viewerId() }, combobox(gettext("Client"), this.input, searchClients, chosen), phoneField);
-    if (clientId) ask("PeopleService/GetProfile", { personId: clientId }).then(({ profile }) => profile, () => ({ personId: clientId })).then(chosen);
+    this.element = el(
+      "div",
+      { class: "fields", hidden: clientId === viewerId() },
+      combobox(gettext("Client"), this.input, searchClients, chosen),
+      phoneField,
+    );
+    if (clientId)
+      ask("PeopleService/GetProfile", { personId: clientId })
+        .then(
+          ({ profile }) => profile,
+          () => ({ personId: clientId }),
+        )
+        .then(chosen);
   }
 
   /** Store a new client, and ``place`` as the client's usual pickup. */
   async save(place = undefined) {
     if (!this.#isNew && !place) return;
-    const { personId, displayName } = this.profile, added = this.#isNew ? { displayName, phone: this.phone.value.trim(), roles: ["client"] } : {};
-    this.profile = (await ask("PeopleService/SetProfile", { requestId: requestId(), personId, place, ...added })).profile;
+    const { personId, displayName } = this.profile,
+      added = this.#isNew ? { displayName, phone: this.phone.value.trim(), roles: ["client"] } : {};
+    this.profile = (
+      await ask("PeopleService/SetProfile", { requestId: requestId(), personId, place, ...added })
+    ).profile;
   }
 }
 
 /** Return an id that people can recognise, such as cafe-nuria-3f9a2c. */
-export const newId = (name) => [...name.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase().match(/[a-z\d]{1,20}/g)?.slice(0, 3) ?? ["person"], requestId().slice(-6)].join("-");
+export const newId = (name) =>
+  [
+    ...(name
+      .normalize("NFKD")
+      .replace(/\p{M}/gu, "")
+      .toLowerCase()
+      .match(/[a-z\d]{1,20}/g)
+      ?.slice(0, 3) ?? ["person"]),
+    requestId().slice(-6),
+  ].join("-");
 
 async function searchClients(text, signal) {
   const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "client", text, pageSize: 6 }, signal);
@@ -107,9 +166,16 @@ async function searchClients(text, signal) {
 
 /** Create the choice between a delivery and a ride. Its field is hidden if the market serves only one. The browser remembers the choice. */
 export function kindChoice(policy) {
-  const served = [[DELIVERY, gettext("Delivery")], ["JOB_KIND_RIDE", gettext("Ride")]].filter(([kind]) => policy.fares.some((fare) => fare.kind === kind));
-  const select = choice({ onchange: () => localStorage.setItem("kind", select.value) }, served), made = field(gettext("Kind"), select);
-  select.selectedIndex = Math.max(served.findIndex(([kind]) => kind === localStorage.getItem("kind")), 0);
+  const served = [
+    [DELIVERY, gettext("Delivery")],
+    ["JOB_KIND_RIDE", gettext("Ride")],
+  ].filter(([kind]) => policy.fares.some((fare) => fare.kind === kind));
+  const select = choice({ onchange: () => localStorage.setItem("kind", select.value) }, served),
+    made = field(gettext("Kind"), select);
+  select.selectedIndex = Math.max(
+    served.findIndex(([kind]) => kind === localStorage.getItem("kind")),
+    0,
+  );
   made.hidden = served.length < 2;
   return [select, made];
 }

@@ -1,47 +1,122 @@
 // The form for a new order, for an operator or a client. It shows the price before it places the job.
-import { AddressField, ClientField, DELIVERY, PHONE, kindChoice, sentenceOf, violationsOf } from "/assets/orders/fields.js";
+import {
+  AddressField,
+  ClientField,
+  DELIVERY,
+  PHONE,
+  kindChoice,
+  sentenceOf,
+  violationsOf,
+} from "/assets/orders/fields.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
-import { attempting, button, choice, copyField, el, errorLine, factList, field, iconButton, openDialog, toast } from "/assets/shared/elements.js";
-import { distance, localDate, minutes, placeName, seconds, shortTime, timestamp, typedTime } from "/assets/shared/formats.js";
+import {
+  attempting,
+  button,
+  choice,
+  copyField,
+  el,
+  errorLine,
+  factList,
+  field,
+  iconButton,
+  openDialog,
+  toast,
+} from "/assets/shared/elements.js";
+import {
+  distance,
+  localDate,
+  minutes,
+  placeName,
+  seconds,
+  shortTime,
+  timestamp,
+  typedTime,
+} from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { StreetMap, lineOf } from "/assets/shared/map.js";
 import { AMOUNT, market, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
 
-const MOST_STOPS = 8, PAUSE_MS = 250;
+const MOST_STOPS = 8,
+  PAUSE_MS = 250;
 
 /** Open the form. ``clientId``: the client, whom an operator can also choose in it. ``onPlaced(job)``: runs for each placed job. */
 export async function openOrderForm({ clientId = "", onPlaced = () => {} } = {}) {
-  try { await new OrderForm(await loadMarket(), clientId, (job) => { onPlaced(job); showPlaced(job, () => openOrderForm({ clientId, onPlaced })); }).open(); }
-  catch (problem) { toast(problem.message); }
+  try {
+    await new OrderForm(await loadMarket(), clientId, (job) => {
+      onPlaced(job);
+      showPlaced(job, () => openOrderForm({ clientId, onPlaced }));
+    }).open();
+  } catch (problem) {
+    toast(problem.message);
+  }
 }
 
 /** Create a field with the tracking link of a job, which appears once it is loaded. */
 export function trackingField(jobId) {
   const holder = el("div");
-  ask("JobService/GetTrackingLink", { jobId }).then(({ link }) => copyField(gettext("Tracking link"), link, gettext("For the recipient. It needs no sign-in and shows no price.")),
-    (problem) => el("p", { class: "quiet" }, problem.message)).then((made) => holder.append(made));
+  ask("JobService/GetTrackingLink", { jobId })
+    .then(
+      ({ link }) =>
+        copyField(
+          gettext("Tracking link"),
+          link,
+          gettext("For the recipient. It needs no sign-in and shows no price."),
+        ),
+      (problem) => el("p", { class: "quiet" }, problem.message),
+    )
+    .then((made) => holder.append(made));
   return holder;
 }
 
 function showPlaced(job, another) {
-  const dialog = openDialog(gettext("Job #{number} is placed", { number: job.number }), [
-    el("ol", { class: "steps" }, ...[job.spec.pickup, ...(job.spec.stops ?? []).map(({ place }) => place), job.spec.dropoff].map((place) => el("li", {}, placeName(place)))),
-    factList([[gettext("Price"), moneyOf(job.fare.total)], [gettext("Promised by"), shortTime(job.promiseTime)], [gettext("Code for the recipient"), job.dropoffCode]]),
-    trackingField(job.jobId),
-    el("div", { class: "buttons end" }, button(gettext("Another order"), () => { dialog.close(); another(); }), button(gettext("Done"), () => dialog.close(), { class: "primary", autofocus: true })),
-  ], "narrow");
+  const dialog = openDialog(
+    gettext("Job #{number} is placed", { number: job.number }),
+    [
+      el(
+        "ol",
+        { class: "steps" },
+        ...[job.spec.pickup, ...(job.spec.stops ?? []).map(({ place }) => place), job.spec.dropoff].map((place) =>
+          el("li", {}, placeName(place)),
+        ),
+      ),
+      factList([
+        [gettext("Price"), moneyOf(job.fare.total)],
+        [gettext("Promised by"), shortTime(job.promiseTime)],
+        [gettext("Code for the recipient"), job.dropoffCode],
+      ]),
+      trackingField(job.jobId),
+      el(
+        "div",
+        { class: "buttons end" },
+        button(gettext("Another order"), () => {
+          dialog.close();
+          another();
+        }),
+        button(gettext("Done"), () => dialog.close(), { class: "primary", autofocus: true }),
+      ),
+    ],
+    "narrow",
+  );
 }
 
 const text = (input) => input.value.trim() || undefined;
 
 class OrderForm {
   // The address fields in the order of the trip, and the one that a click on the map fills.
-  #stops = []; #aimed = null; #map = null; #dialog = null; #timer = 0;
+  #stops = [];
+  #aimed = null;
+  #map = null;
+  #dialog = null;
+  #timer = 0;
   // The price that the viewer has last seen, and the call that places the job. A second attempt repeats that call, so that it places one job.
-  #priced = null; #placing = null; #pickupIsUsual = false;
+  #priced = null;
+  #placing = null;
+  #pickupIsUsual = false;
 
   constructor(policy, clientId, placed) {
-    const input = (attributes) => el("input", attributes), time = () => input({ type: "time" }), changed = () => this.#changed();
+    const input = (attributes) => el("input", attributes),
+      time = () => input({ type: "time" }),
+      changed = () => this.#changed();
     this.placed = placed;
     this.client = new ClientField(clientId, () => this.#clientChanged());
     [this.kind, this.kindField] = kindChoice(policy);
@@ -50,13 +125,31 @@ class OrderForm {
     this.#stops = [this.pickup, this.dropoff];
     this.remember = input({ type: "checkbox" });
     this.inputs = {
-      contactName: input({ maxlength: 100, autocomplete: "off" }), phone: input(PHONE), instructions: input({ maxlength: 1000, autocomplete: "off", placeholder: gettext("Floor, door code, …") }),
-      day: input({ type: "date", value: localDate(market.time), min: localDate(market.time), required: true }), pickupAfter: time(), pickupBefore: time(), dropoffAfter: time(), dropoffBefore: time(),
-      reference: input({ maxlength: 64, autocomplete: "off" }), amount: input({ type: "number", min: 1, max: 10_000, placeholder: "1" }), collectMinorUnits: input(AMOUNT),
-      proof: choice({}, [["", gettext("none")], ["PROOF_KIND_CODE", gettext("code")], ["PROOF_KIND_PHOTO", gettext("photo")], ["PROOF_KIND_SIGNATURE", gettext("signature")]]),
+      contactName: input({ maxlength: 100, autocomplete: "off" }),
+      phone: input(PHONE),
+      instructions: input({ maxlength: 1000, autocomplete: "off", placeholder: gettext("Floor, door code, …") }),
+      day: input({ type: "date", value: localDate(market.time), min: localDate(market.time), required: true }),
+      pickupAfter: time(),
+      pickupBefore: time(),
+      dropoffAfter: time(),
+      dropoffBefore: time(),
+      reference: input({ maxlength: 64, autocomplete: "off" }),
+      amount: input({ type: "number", min: 1, max: 10_000, placeholder: "1" }),
+      collectMinorUnits: input(AMOUNT),
+      proof: choice({}, [
+        ["", gettext("none")],
+        ["PROOF_KIND_CODE", gettext("code")],
+        ["PROOF_KIND_PHOTO", gettext("photo")],
+        ["PROOF_KIND_SIGNATURE", gettext("signature")],
+      ]),
     };
     this.addStop = button(gettext("Add a stop"), () => this.#addStop(), { icon: "add", class: "plain small" });
-    this.rememberLine = el("label", { class: "check quiet", hidden: true }, this.remember, gettext("Remember as the usual pickup"));
+    this.rememberLine = el(
+      "label",
+      { class: "check quiet", hidden: true },
+      this.remember,
+      gettext("Remember as the usual pickup"),
+    );
     this.price = el("div", { class: "price", role: "status" });
     this.error = errorLine();
     this.hint = el("p", { class: "quiet" });
@@ -65,25 +158,67 @@ class OrderForm {
   }
 
   async open() {
-    const { inputs } = this, fields = (...rows) => el("div", { class: "fields" }, ...rows.map(([label, control]) => field(label, control)));
-    const folded = (summary, ...content) => el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, ...content));
+    const { inputs } = this,
+      fields = (...rows) => el("div", { class: "fields" }, ...rows.map(([label, control]) => field(label, control)));
+    const folded = (summary, ...content) =>
+      el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, ...content));
     this.pickup.element.append(this.rememberLine);
-    const form = el("form", { class: "order", novalidate: true, onsubmit: attempting(this.error, () => this.#place()) },
-      el("div", { class: "stack entries" }, el("div", { class: "who" }, this.client.element, this.kindField), this.pickup.element, this.dropoff.element, el("div", {}, this.addStop),
-        fields([gettext("Contact"), inputs.contactName], [gettext("Phone"), inputs.phone]), field(gettext("Notes for the courier"), inputs.instructions),
-        folded(gettext("Later, or in a time window"), fields([gettext("Day"), inputs.day]),
-          fields([gettext("Pickup from"), inputs.pickupAfter], [gettext("Pickup by"), inputs.pickupBefore]), fields([gettext("Deliver from"), inputs.dropoffAfter], [gettext("Deliver by"), inputs.dropoffBefore])),
-        folded(gettext("Reference, cash and proof"), fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
-          this.goods = fields([gettext("Cash to collect"), inputs.collectMinorUnits], [gettext("Proof of delivery"), inputs.proof]))),
+    const form = el(
+      "form",
+      { class: "order", novalidate: true, onsubmit: attempting(this.error, () => this.#place()) },
+      el(
+        "div",
+        { class: "stack entries" },
+        el("div", { class: "who" }, this.client.element, this.kindField),
+        this.pickup.element,
+        this.dropoff.element,
+        el("div", {}, this.addStop),
+        fields([gettext("Contact"), inputs.contactName], [gettext("Phone"), inputs.phone]),
+        field(gettext("Notes for the courier"), inputs.instructions),
+        folded(
+          gettext("Later, or in a time window"),
+          fields([gettext("Day"), inputs.day]),
+          fields([gettext("Pickup from"), inputs.pickupAfter], [gettext("Pickup by"), inputs.pickupBefore]),
+          fields([gettext("Deliver from"), inputs.dropoffAfter], [gettext("Deliver by"), inputs.dropoffBefore]),
+        ),
+        folded(
+          gettext("Reference, cash and proof"),
+          fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
+          (this.goods = fields(
+            [gettext("Cash to collect"), inputs.collectMinorUnits],
+            [gettext("Proof of delivery"), inputs.proof],
+          )),
+        ),
+      ),
       el("div", { class: "where" }, this.canvas, this.hint),
-      el("div", { class: "last" }, this.error, this.price, el("button", { class: "primary" }, gettext("Place the order"))));
+      el(
+        "div",
+        { class: "last" },
+        this.error,
+        this.price,
+        el("button", { class: "primary" }, gettext("Place the order")),
+      ),
+    );
     this.#dialog = openDialog(gettext("New order"), form, "wide");
-    this.#dialog.addEventListener("close", () => { clearTimeout(this.#timer); this.#map?.gl.remove(); this.#map = null; });
+    this.#dialog.addEventListener("close", () => {
+      clearTimeout(this.#timer);
+      this.#map?.gl.remove();
+      this.#map = null;
+    });
     this.#changed();
-    const [map, { geojson }] = await Promise.all([StreetMap.open(this.canvas, gettext("Map of the order")), ask("OversightService/GetZones")]);
-    if (!this.#dialog.open) { map?.gl.remove(); return; }
+    const [map, { geojson }] = await Promise.all([
+      StreetMap.open(this.canvas, gettext("Map of the order")),
+      ask("OversightService/GetZones"),
+    ]);
+    if (!this.#dialog.open) {
+      map?.gl.remove();
+      return;
+    }
     this.#map = map;
-    if (geojson) { map?.setZones(JSON.parse(geojson)); map?.showAll(); }
+    if (geojson) {
+      map?.setZones(JSON.parse(geojson));
+      map?.showAll();
+    }
     map?.onClick((position) => this.#clicked(position));
     this.#draw();
   }
@@ -91,15 +226,34 @@ class OrderForm {
   // --- Places
 
   #addressField(label) {
-    const stop = new AddressField(label, () => { if (stop === this.pickup) this.#pickupIsUsual = false; this.#changed(); }, () => this.pickup.place?.position);
+    const stop = new AddressField(
+      label,
+      () => {
+        if (stop === this.pickup) this.#pickupIsUsual = false;
+        this.#changed();
+      },
+      () => this.pickup.place?.position,
+    );
     stop.input.addEventListener("focus", () => this.#aim(stop));
     return stop;
   }
 
   #addStop() {
-    const stop = this.#addressField(gettext("Stop")), remove = () => { this.#stops = this.#stops.filter((one) => one !== stop); stop.element.remove(); this.dropoff.input.focus(); this.#changed(); };
-    stop.notes = el("input", { maxlength: 1000, "aria-label": gettext("Notes for this stop"), placeholder: gettext("Notes for this stop") });
-    stop.element.append(el("div", { class: "joined" }, stop.notes, iconButton("close", gettext("Remove this stop"), remove)));
+    const stop = this.#addressField(gettext("Stop")),
+      remove = () => {
+        this.#stops = this.#stops.filter((one) => one !== stop);
+        stop.element.remove();
+        this.dropoff.input.focus();
+        this.#changed();
+      };
+    stop.notes = el("input", {
+      maxlength: 1000,
+      "aria-label": gettext("Notes for this stop"),
+      placeholder: gettext("Notes for this stop"),
+    });
+    stop.element.append(
+      el("div", { class: "joined" }, stop.notes, iconButton("close", gettext("Remove this stop"), remove)),
+    );
     this.#stops.splice(-1, 0, stop);
     this.dropoff.element.before(stop.element);
     stop.input.focus();
@@ -108,30 +262,55 @@ class OrderForm {
 
   #clientChanged() {
     const { profile } = this.client;
-    if (this.#pickupIsUsual || !this.pickup.input.value) { this.pickup.set(profile?.place ?? null); this.#pickupIsUsual = true; }
-    if (profile) [this.client.phone, ...this.#stops.map(({ input }) => input)].find((input) => !input.value && input.checkVisibility())?.focus();
+    if (this.#pickupIsUsual || !this.pickup.input.value) {
+      this.pickup.set(profile?.place ?? null);
+      this.#pickupIsUsual = true;
+    }
+    if (profile)
+      [this.client.phone, ...this.#stops.map(({ input }) => input)]
+        .find((input) => !input.value && input.checkVisibility())
+        ?.focus();
     this.#changed();
   }
 
   #aim(stop) {
     this.#aimed = stop;
-    this.hint.textContent = stop.isRough ? gettext("The map knows only the street. Click the map to move the pin to the door.")
+    this.hint.textContent = stop.isRough
+      ? gettext("The map knows only the street. Click the map to move the pin to the door.")
       : gettext("Click the map to set: {stop}", { stop: stop.input.labels[0].textContent });
   }
 
   async #clicked(position) {
-    const stop = this.#aimed, label = stop.isRough ? stop.place.label : "", place = { position, label };
+    const stop = this.#aimed,
+      label = stop.isRough ? stop.place.label : "",
+      place = { position, label };
     stop.set(place, stop.isRough);
     if (stop === this.pickup) this.#pickupIsUsual = false;
     this.#aimed = this.#stops.find((one) => !one.place) ?? stop;
-    if (!label) place.label = (await ask("JobService/ReverseGeocode", { position }).catch(() => ({}))).address?.place.label ?? "";
-    if (stop.place === place) { stop.set(place, stop.isRough); this.#changed(false); }
+    if (!label)
+      place.label = (await ask("JobService/ReverseGeocode", { position }).catch(() => ({}))).address?.place.label ?? "";
+    if (stop.place === place) {
+      stop.set(place, stop.isRough);
+      this.#changed(false);
+    }
   }
 
   /** Show the places on the map. ``fit``: also move it to them. */
   #draw(fit = true) {
-    const last = this.#stops.length - 1, key = JSON.stringify(this.#stops.map(({ place }) => place?.position));
-    const pins = this.#stops.flatMap(({ place }, index) => (place ? [{ id: index, position: place.position, text: "ABCDEFGHIJ"[index], class: index ? (index < last ? "stop" : "dropoff") : "pickup" }] : []));
+    const last = this.#stops.length - 1,
+      key = JSON.stringify(this.#stops.map(({ place }) => place?.position));
+    const pins = this.#stops.flatMap(({ place }, index) =>
+      place
+        ? [
+            {
+              id: index,
+              position: place.position,
+              text: "ABCDEFGHIJ"[index],
+              class: index ? (index < last ? "stop" : "dropoff") : "pickup",
+            },
+          ]
+        : [],
+    );
     if (!this.#map || key === this.drawn) return;
     this.drawn = key;
     this.#map.setPins(pins);
@@ -142,11 +321,13 @@ class OrderForm {
   // --- The price
 
   #changed(fit = true) {
-    const isDelivery = this.kind.value === DELIVERY, usual = this.client.profile?.place;
+    const isDelivery = this.kind.value === DELIVERY,
+      usual = this.client.profile?.place;
     this.goods.hidden = !isDelivery;
     this.inputs.amount.labels[0].textContent = isDelivery ? gettext("Parcels") : gettext("Persons");
     this.addStop.hidden = this.#stops.length >= MOST_STOPS + 2;
-    this.rememberLine.hidden = !this.client.profile || !this.pickup.place || placeName(usual) === placeName(this.pickup.place);
+    this.rememberLine.hidden =
+      !this.client.profile || !this.pickup.place || placeName(usual) === placeName(this.pickup.place);
     this.#aim(this.#aimed ?? this.#stops.find(({ place }) => !place) ?? this.dropoff);
     this.#draw(fit);
     const request = this.#problems().length ? null : this.#request(false);
@@ -154,7 +335,13 @@ class OrderForm {
     this.asked = request;
     clearTimeout(this.#timer);
     this.#showProblems([]);
-    this.price.replaceChildren(el("span", { class: "quiet" }, request ? gettext("Calculating the price…") : gettext("The price appears when the order is complete.")));
+    this.price.replaceChildren(
+      el(
+        "span",
+        { class: "quiet" },
+        request ? gettext("Calculating the price…") : gettext("The price appears when the order is complete."),
+      ),
+    );
     if (request) this.#timer = setTimeout(() => this.#quote(request), PAUSE_MS);
   }
 
@@ -166,28 +353,60 @@ class OrderForm {
       const route = await ask("JobService/GetJobRoute", { jobId: quote.quoteId }).catch(() => ({}));
       if (request === this.asked) this.#map?.setLine(lineOf(route));
     } catch (problem) {
-      if (request === this.asked) { this.price.replaceChildren(); this.#showProblems(this.#refused(problem)); }
+      if (request === this.asked) {
+        this.price.replaceChildren();
+        this.#showProblems(this.#refused(problem));
+      }
     }
   }
 
   #showPrice(quote) {
     const arrival = quote.arrival && gettext("arrives about {time}", { time: shortTime(quote.arrival.medianTime) });
     this.#priced = moneyOf(quote.fare.total);
-    this.price.replaceChildren(el("strong", {}, this.#priced),
-      el("span", { class: "quiet" }, [distance(Number(quote.tripDistanceMetres ?? 0)), minutes(seconds(quote.tripDuration)), arrival].filter(Boolean).join(" · ")));
+    this.price.replaceChildren(
+      el("strong", {}, this.#priced),
+      el(
+        "span",
+        { class: "quiet" },
+        [distance(Number(quote.tripDistanceMetres ?? 0)), minutes(seconds(quote.tripDuration)), arrival]
+          .filter(Boolean)
+          .join(" · "),
+      ),
+    );
   }
 
   /** Return the client and the job. ``withTexts``: also what has no effect on the price, and would only fill the log with each quote. */
   #request(withTexts) {
-    const { inputs } = this, isDelivery = this.kind.value === DELIVERY, at = (input) => (input.value ? timestamp(typedTime(`${inputs.day.value}T${input.value}`)) : undefined);
-    const spec = { kind: this.kind.value, pickup: this.pickup.place, dropoff: this.dropoff.place, stops: this.#stops.slice(1, -1).map(({ place, notes }) => ({ place, details: withTexts ? { instructions: text(notes) } : undefined })) };
+    const { inputs } = this,
+      isDelivery = this.kind.value === DELIVERY,
+      at = (input) => (input.value ? timestamp(typedTime(`${inputs.day.value}T${input.value}`)) : undefined);
+    const spec = {
+      kind: this.kind.value,
+      pickup: this.pickup.place,
+      dropoff: this.dropoff.place,
+      stops: this.#stops
+        .slice(1, -1)
+        .map(({ place, notes }) => ({ place, details: withTexts ? { instructions: text(notes) } : undefined })),
+    };
     for (const name of ["pickupAfter", "pickupBefore", "dropoffAfter", "dropoffBefore"]) spec[name] = at(inputs[name]);
     // Otherwise a courier would leave now and wait at the door, at the client's expense.
     if (Date.parse(spec.dropoffAfter) > market.time * 1000) spec.pickupAfter ??= spec.dropoffAfter;
     if (inputs.amount.value) spec.load = { [isDelivery ? "parcels" : "persons"]: Number(inputs.amount.value) };
-    if (isDelivery) Object.assign(spec, { collectMinorUnits: minorUnitsOf(inputs.collectMinorUnits.value), proof: text(inputs.proof) });
-    const details = { contactName: text(inputs.contactName), phone: text(inputs.phone), instructions: text(inputs.instructions) };
-    if (withTexts) Object.assign(spec, { reference: text(inputs.reference), content: { [isDelivery ? "dropoff" : "pickup"]: details } });
+    if (isDelivery)
+      Object.assign(spec, {
+        collectMinorUnits: minorUnitsOf(inputs.collectMinorUnits.value),
+        proof: text(inputs.proof),
+      });
+    const details = {
+      contactName: text(inputs.contactName),
+      phone: text(inputs.phone),
+      instructions: text(inputs.instructions),
+    };
+    if (withTexts)
+      Object.assign(spec, {
+        reference: text(inputs.reference),
+        content: { [isDelivery ? "dropoff" : "pickup"]: details },
+      });
     return { clientId: this.client.profile.personId, spec };
   }
 
@@ -195,19 +414,31 @@ class OrderForm {
 
   /** Return [control, sentence] for all that the viewer must complete before the server can judge the order. */
   #problems() {
-    const { inputs } = this, isLater = inputs.day.value > localDate(market.time);
+    const { inputs } = this,
+      isLater = inputs.day.value > localDate(market.time);
     return [
       !this.client.profile && [this.client.input, gettext("Choose a client from the list.")],
-      ...this.#stops.map(({ place, input }) => !place && [input, gettext("Choose an address from the list, or click the map.")]),
-      isLater && !inputs.pickupAfter.value && !inputs.dropoffAfter.value && [inputs.pickupAfter, sentenceOf("NO_START")],
-      ...[this.client.phone, ...Object.values(inputs)].map((input) => !input.validity.valid && !input.closest("[hidden]") && [input, input.title || input.validationMessage]),
+      ...this.#stops.map(
+        ({ place, input }) => !place && [input, gettext("Choose an address from the list, or click the map.")],
+      ),
+      isLater &&
+        !inputs.pickupAfter.value &&
+        !inputs.dropoffAfter.value && [inputs.pickupAfter, sentenceOf("NO_START")],
+      ...[this.client.phone, ...Object.values(inputs)].map(
+        (input) =>
+          !input.validity.valid && !input.closest("[hidden]") && [input, input.title || input.validationMessage],
+      ),
     ].filter(Boolean);
   }
 
   /** Return [control, sentence] for the violations of a failed call. */
   #refused(problem) {
     return violationsOf(problem).map(([path, sentence]) => {
-      const [, first, index] = path.match(/^spec\.(\w+)(?:\[(\d+)\])?/) ?? [], last = path.split(".").at(-1).replace(/_(\w)/g, (_, letter) => letter.toUpperCase());
+      const [, first, index] = path.match(/^spec\.(\w+)(?:\[(\d+)\])?/) ?? [],
+        last = path
+          .split(".")
+          .at(-1)
+          .replace(/_(\w)/g, (_, letter) => letter.toUpperCase());
       const stop = { pickup: this.pickup, dropoff: this.dropoff, stops: this.#stops[Number(index) + 1] }[first];
       return [stop?.input ?? (first === "load" ? this.inputs.amount : this.inputs[last]), sentence];
     });
@@ -215,10 +446,16 @@ class OrderForm {
 
   #showProblems(problems) {
     for (const old of this.#dialog.querySelectorAll(".field > .error")) old.remove();
-    for (const control of this.#dialog.querySelectorAll("[aria-invalid]")) for (const name of ["aria-invalid", "aria-describedby"]) control.removeAttribute(name);
-    this.error.textContent = problems.filter(([control]) => !control).map(([, sentence]) => sentence).join(" ");
+    for (const control of this.#dialog.querySelectorAll("[aria-invalid]"))
+      for (const name of ["aria-invalid", "aria-describedby"]) control.removeAttribute(name);
+    this.error.textContent = problems
+      .filter(([control]) => !control)
+      .map(([, sentence]) => sentence)
+      .join(" ");
     for (const [control, sentence] of problems.filter(([one]) => one)) {
-      control.closest(".field").append(el("small", { class: "error", role: "alert", id: `${control.id}-error` }, sentence));
+      control
+        .closest(".field")
+        .append(el("small", { class: "error", role: "alert", id: `${control.id}-error` }, sentence));
       control.setAttribute("aria-invalid", true);
       control.setAttribute("aria-describedby", `${control.id}-error`);
       control.closest("details")?.setAttribute("open", "");
@@ -229,8 +466,9 @@ class OrderForm {
 
   async #place() {
     let problems = this.#problems();
-    try { if (!problems.length) await this.#placeAtShownPrice(); }
-    catch (problem) {
+    try {
+      if (!problems.length) await this.#placeAtShownPrice();
+    } catch (problem) {
       if (problem.status < 500) this.#placing = null; // otherwise the job may exist
       problems = this.#refused(problem);
     }
@@ -240,15 +478,22 @@ class OrderForm {
   }
 
   async #placeAtShownPrice() {
-    const request = this.#request(true), key = JSON.stringify(request), shown = this.#priced;
+    const request = this.#request(true),
+      key = JSON.stringify(request),
+      shown = this.#priced;
     if (this.#placing?.key !== key) {
       const { quote } = await ask("JobService/QuoteJob", { requestId: requestId(), ...request });
       this.#showPrice(quote);
       this.#placing = { key, requestId: requestId(), quoteId: quote.quoteId };
-      if (this.#priced !== shown) throw new Error(gettext("The price is {price}. Place the order to accept it.", { price: this.#priced }));
+      if (this.#priced !== shown)
+        throw new Error(gettext("The price is {price}. Place the order to accept it.", { price: this.#priced }));
     }
     await this.client.save(this.remember.checked && !this.rememberLine.hidden ? this.pickup.place : undefined);
-    const { job } = await ask("JobService/PlaceJob", { requestId: this.#placing.requestId, clientId: request.clientId, quoteId: this.#placing.quoteId });
+    const { job } = await ask("JobService/PlaceJob", {
+      requestId: this.#placing.requestId,
+      clientId: request.clientId,
+      quoteId: this.#placing.quoteId,
+    });
     this.#dialog.close();
     this.placed(job);
   }

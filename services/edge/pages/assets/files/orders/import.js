@@ -6,64 +6,142 @@ import { placeName, shortTime } from "/assets/shared/formats.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
 import { market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 
-const LARGEST_FILE = 512 * 1024, SHOWN_CANDIDATES = 3;
+const LARGEST_FILE = 512 * 1024,
+  SHOWN_CANDIDATES = 3;
 const [NEW, PLACED, ALREADY] = ["NEW", "PLACED", "ALREADY_IMPORTED"].map((name) => `IMPORT_STATUS_${name}`);
 
 /** Open the import. ``clientId``: the client, whom an operator can also choose in it. ``onImported(rows)``: runs with the rows that were placed. */
 export async function openImport({ clientId = "", onImported = () => {} } = {}) {
-  try { new Import(await loadMarket(), clientId, onImported).open(); }
-  catch (problem) { toast(problem.message); }
+  try {
+    new Import(await loadMarket(), clientId, onImported).open();
+  } catch (problem) {
+    toast(problem.message);
+  }
 }
 
 /** Create a link to a file with the names of the columns. Spreadsheets in French and German expect semicolons. */
 function templateLink() {
-  const names = gettext("Reference, Address, Contact, Phone, Notes, Date, Pickup from, Deliver from, Deliver by, Parcels, Cash to collect, Proof, Pickup address");
+  const names = gettext(
+    "Reference, Address, Contact, Phone, Notes, Date, Pickup from, Deliver from, Deliver by, Parcels, Cash to collect, Proof, Pickup address",
+  );
   const content = `\ufeff${names.replaceAll(", ", language === "en" ? "," : ";")}\r\n`;
-  return el("a", { href: `data:text/csv;charset=utf-8,${encodeURIComponent(content)}`, download: "orders.csv" }, gettext("Download a template"));
+  return el(
+    "a",
+    { href: `data:text/csv;charset=utf-8,${encodeURIComponent(content)}`, download: "orders.csv" },
+    gettext("Download a template"),
+  );
 }
 
-const base64 = (file) => new Promise((resolve, reject) => {
-  Object.assign(new FileReader(), { onload: ({ target }) => resolve(target.result.split(",").at(-1)), onerror: ({ target }) => reject(target.error) }).readAsDataURL(file);
-});
+const base64 = (file) =>
+  new Promise((resolve, reject) => {
+    Object.assign(new FileReader(), {
+      onload: ({ target }) => resolve(target.result.split(",").at(-1)),
+      onerror: ({ target }) => reject(target.error),
+    }).readAsDataURL(file);
+  });
 
 /** The end of a job that an error is about, if the viewer can choose another place for it. */
-const endOf = ({ error }) => (error?.reason.startsWith("ADDRESS_") ? { address: "dropoff", pickup: "pickup" }[error.column] : undefined);
+const endOf = ({ error }) =>
+  error?.reason.startsWith("ADDRESS_") ? { address: "dropoff", pickup: "pickup" }[error.column] : undefined;
 
 /** Create the line that compares an address of the file with its place, unless the table already says it all. */
 function matchLine({ field, text = "", found = "", approximate }) {
   if (!approximate && text === found) return null;
-  const sentence = approximate ? gettext("On the map: {address}", { address: found }) : gettext("In the file: {address}", { address: text });
+  const sentence = approximate
+    ? gettext("On the map: {address}", { address: found })
+    : gettext("In the file: {address}", { address: text });
   const pickup = field === "pickup" ? `${gettext("Pickup")}: ${approximate ? text : found} · ` : "";
-  return el("div", { class: "quiet" }, approximate ? badge(gettext("approximate"), "warn") : null, ` ${pickup}${sentence}`);
+  return el(
+    "div",
+    { class: "quiet" },
+    approximate ? badge(gettext("approximate"), "warn") : null,
+    ` ${pickup}${sentence}`,
+  );
 }
 
 class Import {
   // The file in Base64, the places that the viewer has chosen by row, and the rows of the latest response.
-  #content = ""; #choices = new Map(); #rows = []; #checking = null;
+  #content = "";
+  #choices = new Map();
+  #rows = [];
+  #checking = null;
 
   constructor(policy, clientId, onImported) {
     this.onImported = onImported;
     this.error = errorLine();
-    this.client = new ClientField(clientId, () => { this.pickup.set(this.client.profile?.place ?? null); this.#check(); });
-    this.pickup = new AddressField(gettext("Usual pickup"), () => { if (this.pickup.place) this.#check(true); });
+    this.client = new ClientField(clientId, () => {
+      this.pickup.set(this.client.profile?.place ?? null);
+      this.#check();
+    });
+    this.pickup = new AddressField(gettext("Usual pickup"), () => {
+      if (this.pickup.place) this.#check(true);
+    });
     [this.kind, this.kindField] = kindChoice(policy);
     this.kind.addEventListener("change", () => this.#check());
     this.fileName = el("strong", {}, gettext("Drop a CSV or XLSX file here, or choose one"));
     this.progress = el("progress", { hidden: true, "aria-label": gettext("Rows") });
     this.summary = el("div", { class: "buttons", role: "status" });
     this.notice = el("p", { class: "notice warn" });
-    this.result = el("div", { class: "scrolls imported", tabindex: "0", role: "group", "aria-label": gettext("Rows"), hidden: true });
-    this.submit = button("", attempting(this.error, () => this.#place()), { class: "primary", hidden: true });
+    this.result = el("div", {
+      class: "scrolls imported",
+      tabindex: "0",
+      role: "group",
+      "aria-label": gettext("Rows"),
+      hidden: true,
+    });
+    this.submit = button(
+      "",
+      attempting(this.error, () => this.#place()),
+      { class: "primary", hidden: true },
+    );
   }
 
   open() {
-    const picker = el("input", { type: "file", class: "unseen", accept: ".csv,.tsv,.txt,.xlsx", onchange: async () => { await this.#read(picker.files[0]); picker.value = ""; } });
-    this.target = el("label", { class: "drop" }, icon("upload"), this.fileName, el("span", { class: "quiet" }, gettext("One order in each row, with a column “Address”. No row is placed twice.")), picker);
-    this.settings = el("fieldset", { class: "stack" }, el("div", { class: "who" }, this.client.element, this.pickup.element, this.kindField), this.target);
-    const dialog = openDialog(gettext("Import orders"), [this.settings, this.progress, this.summary, this.notice, this.result, this.error,
-      el("div", { class: "title" }, templateLink(), this.submit)], "wide import");
+    const picker = el("input", {
+      type: "file",
+      class: "unseen",
+      accept: ".csv,.tsv,.txt,.xlsx",
+      onchange: async () => {
+        await this.#read(picker.files[0]);
+        picker.value = "";
+      },
+    });
+    this.target = el(
+      "label",
+      { class: "drop" },
+      icon("upload"),
+      this.fileName,
+      el(
+        "span",
+        { class: "quiet" },
+        gettext("One order in each row, with a column “Address”. No row is placed twice."),
+      ),
+      picker,
+    );
+    this.settings = el(
+      "fieldset",
+      { class: "stack" },
+      el("div", { class: "who" }, this.client.element, this.pickup.element, this.kindField),
+      this.target,
+    );
+    const dialog = openDialog(
+      gettext("Import orders"),
+      [
+        this.settings,
+        this.progress,
+        this.summary,
+        this.notice,
+        this.result,
+        this.error,
+        el("div", { class: "title" }, templateLink(), this.submit),
+      ],
+      "wide import",
+    );
     dialog.addEventListener("dragover", (event) => event.preventDefault());
-    dialog.addEventListener("drop", (event) => { event.preventDefault(); if (!this.settings.disabled) this.#read(event.dataTransfer.files[0]); });
+    dialog.addEventListener("drop", (event) => {
+      event.preventDefault();
+      if (!this.settings.disabled) this.#read(event.dataTransfer.files[0]);
+    });
     dialog.addEventListener("close", () => this.#checking?.abort());
   }
 
@@ -75,12 +153,21 @@ class Import {
     this.fileName.textContent = file.name;
     this.target.classList.add("filled");
     await this.#check();
-    if (!isUsable) this.error.textContent = gettext("The file is empty, or larger than 512 KiB. Copy the orders into a new one.");
+    if (!isUsable)
+      this.error.textContent = gettext("The file is empty, or larger than 512 KiB. Copy the orders into a new one.");
   }
 
   /** Send the file page by page, and show the rows. They stay visible if a page fails. */
   async #send(preview, signal) {
-    const request = { requestId: requestId(), clientId: this.client.profile.personId, content: this.#content, preview, kind: this.kind.value, choices: [...this.#choices.values()] }, rows = [];
+    const request = {
+        requestId: requestId(),
+        clientId: this.client.profile.personId,
+        content: this.#content,
+        preview,
+        kind: this.kind.value,
+        choices: [...this.#choices.values()],
+      },
+      rows = [];
     this.progress.removeAttribute("value");
     this.progress.hidden = false;
     try {
@@ -89,33 +176,53 @@ class Import {
         rows.push(...page.rows);
         request.pageToken = page.nextPageToken;
         Object.assign(this.progress, { max: page.totalRows, value: rows.length });
-        this.notice.textContent = page.ignoredColumns ? gettext("These columns are unknown, and are not imported: {names}", { names: page.ignoredColumns.join(", ") }) : "";
+        this.notice.textContent = page.ignoredColumns
+          ? gettext("These columns are unknown, and are not imported: {names}", {
+              names: page.ignoredColumns.join(", "),
+            })
+          : "";
       } while (request.pageToken);
     } catch (problem) {
-      throw new Error(violationsOf(problem).map(([path, sentence]) => (path === "content" ? `${this.fileName.textContent}: ${sentence}` : sentence)).join(" "));
+      throw new Error(
+        violationsOf(problem)
+          .map(([path, sentence]) => (path === "content" ? `${this.fileName.textContent}: ${sentence}` : sentence))
+          .join(" "),
+      );
     } finally {
-      if (!signal?.aborted) { this.progress.hidden = true; this.#show(preview ? rows : [...rows, ...this.#rows.slice(rows.length)]); }
+      if (!signal?.aborted) {
+        this.progress.hidden = true;
+        this.#show(preview ? rows : [...rows, ...this.#rows.slice(rows.length)]);
+      }
     }
   }
 
   /** Preview the file. ``savePickup``: store the usual pickup first. */
   async #check(savePickup = false) {
     this.#checking?.abort();
-    const { signal } = this.#checking = new AbortController(), { profile } = this.client;
+    const { signal } = (this.#checking = new AbortController()),
+      { profile } = this.client;
     this.error.textContent = this.#content && !profile ? gettext("Choose a client from the list.") : "";
     this.submit.disabled = true;
     try {
       if (profile && savePickup) await this.client.save(this.pickup.place);
       if (profile && this.#content) await this.#send(true, signal);
-      else { this.progress.hidden = true; this.notice.textContent = ""; this.#show([]); }
-    } catch (problem) { if (!signal.aborted) this.error.textContent = problem.message; }
+      else {
+        this.progress.hidden = true;
+        this.notice.textContent = "";
+        this.#show([]);
+      }
+    } catch (problem) {
+      if (!signal.aborted) this.error.textContent = problem.message;
+    }
     if (!signal.aborted) this.submit.disabled = Boolean(this.error.textContent);
   }
 
   async #place() {
     this.settings.disabled = this.result.inert = true;
-    try { await this.client.save(); await this.#send(false); }
-    finally {
+    try {
+      await this.client.save();
+      await this.#send(false);
+    } finally {
       this.settings.disabled = this.result.inert = false;
       this.onImported(this.#rows.filter(({ status }) => status === PLACED));
       this.result.focus();
@@ -131,42 +238,107 @@ class Import {
 
   #show(rows) {
     this.#rows = rows;
-    const having = (status) => rows.filter((row) => row.status === status), fresh = having(NEW), failed = rows.filter(({ error }) => error);
+    const having = (status) => rows.filter((row) => row.status === status),
+      fresh = having(NEW),
+      failed = rows.filter(({ error }) => error);
     const rough = rows.filter(({ matches = [] }) => matches.some(({ approximate }) => approximate));
-    const counts = [[fresh, "info", ngettext("{count} new", "{count} new", fresh.length)], [having(PLACED), "good", ngettext("{count} placed", "{count} placed", having(PLACED).length)],
-      [having(ALREADY), "", ngettext("{count} already imported", "{count} already imported", having(ALREADY).length)], [rough, "warn", ngettext("{count} approximate", "{count} approximate", rough.length)],
-      [failed, "bad", ngettext("{count} with an error", "{count} with errors", failed.length)]];
+    const counts = [
+      [fresh, "info", ngettext("{count} new", "{count} new", fresh.length)],
+      [having(PLACED), "good", ngettext("{count} placed", "{count} placed", having(PLACED).length)],
+      [having(ALREADY), "", ngettext("{count} already imported", "{count} already imported", having(ALREADY).length)],
+      [rough, "warn", ngettext("{count} approximate", "{count} approximate", rough.length)],
+      [failed, "bad", ngettext("{count} with an error", "{count} with errors", failed.length)],
+    ];
     this.summary.replaceChildren(...counts.filter(([some]) => some.length).map(([, tone, text]) => badge(text, tone)));
-    const heads = [gettext("Row"), gettext("Reference"), gettext("Drop-off"), gettext("Time"), [gettext("Price"), "number"], gettext("Result")];
-    this.result.replaceChildren(table("", heads, [...failed, ...rows.filter(({ error }) => !error)].map((row) => this.#cells(row))));
+    const heads = [
+      gettext("Row"),
+      gettext("Reference"),
+      gettext("Drop-off"),
+      gettext("Time"),
+      [gettext("Price"), "number"],
+      gettext("Result"),
+    ];
+    this.result.replaceChildren(
+      table(
+        "",
+        heads,
+        [...failed, ...rows.filter(({ error }) => !error)].map((row) => this.#cells(row)),
+      ),
+    );
     this.result.hidden = !rows.length;
     this.submit.hidden = !fresh.length;
     const price = money(sum(fresh.map(({ fare }) => minorUnits(fare.minorUnits))), market.currency);
-    this.submit.textContent = ngettext("Place {count} order for {price}", "Place {count} orders for {price}", fresh.length, { price });
+    this.submit.textContent = ngettext(
+      "Place {count} order for {price}",
+      "Place {count} orders for {price}",
+      fresh.length,
+      { price },
+    );
   }
 
   #cells(row) {
-    const { spec = {}, error, fare, number = "" } = row, { dropoff = {} } = spec;
-    const results = { [NEW]: [gettext("new"), "info"], [PLACED]: [gettext("placed as #{number}", { number }), "good"], [ALREADY]: [gettext("already imported as #{number}", { number })] };
-    const from = shortTime(spec.pickupAfter) || gettext("now"), time = error ? "" : spec.dropoffBefore ? `${from} – ${shortTime(spec.dropoffBefore)}` : from;
-    const where = el("div", {}, dropoff.position ? placeName(dropoff) : dropoff.address ?? dropoff.label, ...[...row.matches ?? []].sort((one, other) => one.field.localeCompare(other.field)).map(matchLine),
-      el("div", { class: "quiet" }, spec.content?.dropoff?.contactName), error && this.#advice(row));
-    return [String(row.row), spec.reference ?? "", where, row.status === ALREADY ? "" : time, [fare ? moneyOf(fare) : "", "number"],
-      badge(...results[row.status] ?? [gettext("error"), "bad"])];
+    const { spec = {}, error, fare, number = "" } = row,
+      { dropoff = {} } = spec;
+    const results = {
+      [NEW]: [gettext("new"), "info"],
+      [PLACED]: [gettext("placed as #{number}", { number }), "good"],
+      [ALREADY]: [gettext("already imported as #{number}", { number })],
+    };
+    const from = shortTime(spec.pickupAfter) || gettext("now"),
+      time = error ? "" : spec.dropoffBefore ? `${from} – ${shortTime(spec.dropoffBefore)}` : from;
+    const where = el(
+      "div",
+      {},
+      dropoff.position ? placeName(dropoff) : (dropoff.address ?? dropoff.label),
+      ...[...(row.matches ?? [])].sort((one, other) => one.field.localeCompare(other.field)).map(matchLine),
+      el("div", { class: "quiet" }, spec.content?.dropoff?.contactName),
+      error && this.#advice(row),
+    );
+    return [
+      String(row.row),
+      spec.reference ?? "",
+      where,
+      row.status === ALREADY ? "" : time,
+      [fare ? moneyOf(fare) : "", "number"],
+      badge(...(results[row.status] ?? [gettext("error"), "bad"])),
+    ];
   }
 
   /** Create the error of a row, with the places that the viewer can choose instead. */
   #advice(row) {
-    const { heading, reason, message, candidates = [] } = row.error, sentence = sentenceOf(reason, message);
-    const search = endOf(row) && new AddressField(gettext("Search another address for row {row}", { row: row.row }), () => {
-      if (!search.place) return;
-      // The place may only be near the address, so the courier also gets the text of the file.
-      const { position, label } = search.place, { address } = row.spec[endOf(row)];
-      this.#choose(row, { position, label: (label ? `${label} (${address})` : address).slice(0, 200) });
-    });
+    const { heading, reason, message, candidates = [] } = row.error,
+      sentence = sentenceOf(reason, message);
+    const search =
+      endOf(row) &&
+      new AddressField(gettext("Search another address for row {row}", { row: row.row }), () => {
+        if (!search.place) return;
+        // The place may only be near the address, so the courier also gets the text of the file.
+        const { position, label } = search.place,
+          { address } = row.spec[endOf(row)];
+        this.#choose(row, { position, label: (label ? `${label} (${address})` : address).slice(0, 200) });
+      });
     if (search) search.input.placeholder = gettext("A place nearby, or latitude and longitude");
-    return el("div", { class: "stack advice" }, el("p", { class: "error" }, heading ? `${heading}: ${sentence}` : sentence), search && el("div", { class: "buttons" },
-      ...candidates.slice(0, SHOWN_CANDIDATES).map((place) => button(place.label, () => this.#choose(row, place), { class: "small" })),
-      button(gettext("Search"), ({ currentTarget }) => { currentTarget.parentElement.after(search.element); currentTarget.remove(); search.input.focus(); }, { class: "small plain", icon: "search" })));
+    return el(
+      "div",
+      { class: "stack advice" },
+      el("p", { class: "error" }, heading ? `${heading}: ${sentence}` : sentence),
+      search &&
+        el(
+          "div",
+          { class: "buttons" },
+          ...candidates
+            .slice(0, SHOWN_CANDIDATES)
+            .map((place) => button(place.label, () => this.#choose(row, place), { class: "small" })),
+          button(
+            gettext("Search"),
+            ({ currentTarget }) => {
+              currentTarget.parentElement.after(search.element);
+              currentTarget.remove();
+              search.input.focus();
+            },
+            { class: "small plain", icon: "search" },
+          ),
+        ),
+    );
   }
 }

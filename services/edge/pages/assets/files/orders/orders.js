@@ -3,57 +3,126 @@ import { DELIVERY } from "/assets/orders/fields.js";
 import { openOrderForm, trackingField } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
 import { ask, feed, inMarket, loadMarket, requestId } from "/assets/shared/calls.js";
-import { $, attempting, badge, button, el, errorLine, factList, icon, openDialog, showItems, toast } from "/assets/shared/elements.js";
+import {
+  $,
+  attempting,
+  badge,
+  button,
+  el,
+  errorLine,
+  factList,
+  icon,
+  openDialog,
+  showItems,
+  toast,
+} from "/assets/shared/elements.js";
 import { jobState, placeName, shortTime } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
 
 const states = (names) => names.split(" ").map((name) => `JOB_STATE_${name}`);
-const UNASSIGNED = states("SCHEDULED QUEUED OFFERED"), BEFORE_PICKUP = [...UNASSIGNED, ...states("ASSIGNED AT_PICKUP")];
-const OPEN = [...BEFORE_PICKUP, ...states("PICKED_UP")], ENDED = states("COMPLETED CANCELLED EXPIRED FAILED");
-const PAGE = 50, LARGEST_PAGE = 500;
+const UNASSIGNED = states("SCHEDULED QUEUED OFFERED"),
+  BEFORE_PICKUP = [...UNASSIGNED, ...states("ASSIGNED AT_PICKUP")];
+const OPEN = [...BEFORE_PICKUP, ...states("PICKED_UP")],
+  ENDED = states("COMPLETED CANCELLED EXPIRED FAILED");
+const PAGE = 50,
+  LARGEST_PAGE = 500;
 
 const { person_id: clientId } = await startPage(["client"]);
-let jobs = [], endedCount = PAGE, loads = 0, showOpened = () => {};
+let jobs = [],
+  endedCount = PAGE,
+  loads = 0,
+  showOpened = () => {};
 
 // --- The list
 
 async function load() {
-  const number = ++loads, list = (wanted, pageSize) => ask("JobService/ListJobs", { clientId, states: wanted, pageSize });
+  const number = ++loads,
+    list = (wanted, pageSize) => ask("JobService/ListJobs", { clientId, states: wanted, pageSize });
   try {
     if (!market.currency.code) await loadMarket();
-    const open = await list(OPEN, LARGEST_PAGE), ended = await list(ENDED, endedCount); // in this order, so that a job that ends meanwhile is not lost
+    const open = await list(OPEN, LARGEST_PAGE),
+      ended = await list(ENDED, endedCount); // in this order, so that a job that ends meanwhile is not lost
     if (number !== loads) return;
-    jobs = [...new Map([...open.jobs ?? [], ...ended.jobs ?? []].map((job) => [job.jobId, job])).values()].filter(({ placeTime }) => placeTime); // an unused quote expires too
+    jobs = [...new Map([...(open.jobs ?? []), ...(ended.jobs ?? [])].map((job) => [job.jobId, job])).values()].filter(
+      ({ placeTime }) => placeTime,
+    ); // an unused quote expires too
     $("more").hidden = !ended.nextPageToken || endedCount >= LARGEST_PAGE;
     $("problem").textContent = "";
     show();
-  } catch (problem) { $("problem").textContent = problem.message; }
+  } catch (problem) {
+    $("problem").textContent = problem.message;
+  }
 }
 
 const contactOf = ({ spec }) => spec.content?.dropoff ?? spec.content?.pickup ?? {};
-const priceOf = (job) => (job.money ? money(job.money.fareMinorUnits, market.currency) : ENDED.includes(job.state) ? "" : moneyOf(job.fare.total));
+const priceOf = (job) =>
+  job.money
+    ? money(job.money.fareMinorUnits, market.currency)
+    : ENDED.includes(job.state)
+      ? ""
+      : moneyOf(job.fare.total);
 
 function timeOf(job) {
   const expected = job.courier?.expectedDropoffTime ?? job.arrival?.medianTime;
   if (job.endTime) return shortTime(job.endTime);
   if (job.state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(job.spec.pickupAfter) });
-  if (expected && (job.courier || Date.parse(expected) > market.time * 1000)) return gettext("arrives about {time}", { time: shortTime(expected) });
+  if (expected && (job.courier || Date.parse(expected) > market.time * 1000))
+    return gettext("arrives about {time}", { time: shortTime(expected) });
   return job.promiseTime ? gettext("by {time}", { time: shortTime(job.promiseTime) }) : "";
 }
 
 function show() {
   const text = $("search").value.trim().toLowerCase();
-  const rows = jobs.map((job) => ({ id: job.jobId, number: `#${job.number}`, to: placeName(job.spec.dropoff), about: [job.spec.reference, contactOf(job).contactName].filter(Boolean).join(" · "), state: job.state, time: timeOf(job), price: priceOf(job) }))
+  const rows = jobs
+    .map((job) => ({
+      id: job.jobId,
+      number: `#${job.number}`,
+      to: placeName(job.spec.dropoff),
+      about: [job.spec.reference, contactOf(job).contactName].filter(Boolean).join(" · "),
+      state: job.state,
+      time: timeOf(job),
+      price: priceOf(job),
+    }))
     .filter(({ number, to, about }) => `${number} ${to} ${about}`.toLowerCase().includes(text));
-  for (const [list, wanted] of [[$("open"), OPEN], [$("ended"), ENDED]]) {
-    showItems(list, rows.filter(({ state }) => wanted.includes(state)), ({ id }) => id, ({ id, number, to, about, state, time, price }) => el("li", {}, el("button", { type: "button", onclick: () => openJob(id) },
-      el("strong", {}, number), el("span", { class: "to cut" }, to), el("span", { class: "about quiet cut" }, about), badge(...jobState(state)), el("span", { class: "time quiet" }, time), el("span", { class: "number" }, price))));
+  for (const [list, wanted] of [
+    [$("open"), OPEN],
+    [$("ended"), ENDED],
+  ]) {
+    showItems(
+      list,
+      rows.filter(({ state }) => wanted.includes(state)),
+      ({ id }) => id,
+      ({ id, number, to, about, state, time, price }) =>
+        el(
+          "li",
+          {},
+          el(
+            "button",
+            { type: "button", onclick: () => openJob(id) },
+            el("strong", {}, number),
+            el("span", { class: "to cut" }, to),
+            el("span", { class: "about quiet cut" }, about),
+            badge(...jobState(state)),
+            el("span", { class: "time quiet" }, time),
+            el("span", { class: "number" }, price),
+          ),
+        ),
+    );
     list.parentElement.hidden = !list.children.length;
   }
   $("no-orders").hidden = rows.length > 0;
-  $("no-orders").replaceChildren(icon("box"), el("p", {}, jobs.length ? gettext("No order matches.") : gettext("No orders yet. Enter your first one, or import a spreadsheet.")));
+  $("no-orders").replaceChildren(
+    icon("box"),
+    el(
+      "p",
+      {},
+      jobs.length
+        ? gettext("No order matches.")
+        : gettext("No orders yet. Enter your first one, or import a spreadsheet."),
+    ),
+  );
   showOpened();
 }
 
@@ -61,55 +130,136 @@ function show() {
 
 function openJob(jobId) {
   let job = jobs.find((one) => one.jobId === jobId);
-  const body = el("div"), error = errorLine(), link = OPEN.includes(job.state) && trackingField(jobId), actions = el("div", { class: "buttons end" });
-  const ready = attempting(error, async () => { await ask("JobService/ReportReady", { requestId: requestId(), reporterId: clientId, jobId }); await load(); });
-  const offers = { cancel: () => button(gettext("Cancel the order"), () => confirmCancel(job), { class: "danger" }), ready: () => button(gettext("Ready for pickup"), ready, { class: "primary", icon: "check" }) };
+  const body = el("div"),
+    error = errorLine(),
+    link = OPEN.includes(job.state) && trackingField(jobId),
+    actions = el("div", { class: "buttons end" });
+  const ready = attempting(error, async () => {
+    await ask("JobService/ReportReady", { requestId: requestId(), reporterId: clientId, jobId });
+    await load();
+  });
+  const offers = {
+    cancel: () => button(gettext("Cancel the order"), () => confirmCancel(job), { class: "danger" }),
+    ready: () => button(gettext("Ready for pickup"), ready, { class: "primary", icon: "check" }),
+  };
   showOpened = () => {
     job = jobs.find((one) => one.jobId === jobId) ?? job;
-    const isWaiting = BEFORE_PICKUP.includes(job.state), isReady = Date.parse(job.readyTime) <= Date.parse(job.readyReportTime);
+    const isWaiting = BEFORE_PICKUP.includes(job.state),
+      isReady = Date.parse(job.readyTime) <= Date.parse(job.readyReportTime);
     showItems(body, [job], () => jobId, details);
-    showItems(actions, [isWaiting && "cancel", isWaiting && job.spec.kind === DELIVERY && !isReady && "ready"].filter(Boolean), String, (name) => offers[name]());
+    showItems(
+      actions,
+      [isWaiting && "cancel", isWaiting && job.spec.kind === DELIVERY && !isReady && "ready"].filter(Boolean),
+      String,
+      (name) => offers[name](),
+    );
   };
   showOpened();
   openDialog(gettext("Job #{number}", { number: job.number ?? "–" }), [body, link, error, actions].filter(Boolean));
 }
 
 function details(job) {
-  const { spec } = job, { contactName, phone, instructions } = contactOf(job);
-  const step = (place, time) => el("li", { class: time ? "done" : null }, placeName(place), " ", el("span", { class: "quiet" }, shortTime(time)));
-  return el("div", { class: "stack" }, el("p", { class: "buttons" }, badge(...jobState(job.state)), timeOf(job)),
-    el("ol", { class: "steps" }, step(spec.pickup, job.pickupTime), ...(spec.stops ?? []).map(({ place }, index) => step(place, job.stops?.[index]?.endTime)), step(spec.dropoff, job.state === "JOB_STATE_COMPLETED" ? job.endTime : "")),
-    factList([[gettext("Reference"), spec.reference], [gettext("Contact"), contactName], [gettext("Phone"), phone], [gettext("Courier"), job.courier?.displayName], [gettext("Price"), priceOf(job)],
-      [gettext("Promised by"), shortTime(job.promiseTime)], [gettext("Ready at"), shortTime(job.readyTime)], [gettext("Cash to collect"), spec.collectMinorUnits && money(spec.collectMinorUnits, market.currency)],
-      [gettext("Code for the pickup"), job.pickupCode], [gettext("Code for the recipient"), job.dropoffCode], [gettext("Notes for the courier"), instructions], [gettext("Reason"), job.endReason]]),
-    ...(job.proofs ?? []).map(({ sha256 }) => proofImage(job.jobId, sha256)));
+  const { spec } = job,
+    { contactName, phone, instructions } = contactOf(job);
+  const step = (place, time) =>
+    el("li", { class: time ? "done" : null }, placeName(place), " ", el("span", { class: "quiet" }, shortTime(time)));
+  return el(
+    "div",
+    { class: "stack" },
+    el("p", { class: "buttons" }, badge(...jobState(job.state)), timeOf(job)),
+    el(
+      "ol",
+      { class: "steps" },
+      step(spec.pickup, job.pickupTime),
+      ...(spec.stops ?? []).map(({ place }, index) => step(place, job.stops?.[index]?.endTime)),
+      step(spec.dropoff, job.state === "JOB_STATE_COMPLETED" ? job.endTime : ""),
+    ),
+    factList([
+      [gettext("Reference"), spec.reference],
+      [gettext("Contact"), contactName],
+      [gettext("Phone"), phone],
+      [gettext("Courier"), job.courier?.displayName],
+      [gettext("Price"), priceOf(job)],
+      [gettext("Promised by"), shortTime(job.promiseTime)],
+      [gettext("Ready at"), shortTime(job.readyTime)],
+      [gettext("Cash to collect"), spec.collectMinorUnits && money(spec.collectMinorUnits, market.currency)],
+      [gettext("Code for the pickup"), job.pickupCode],
+      [gettext("Code for the recipient"), job.dropoffCode],
+      [gettext("Notes for the courier"), instructions],
+      [gettext("Reason"), job.endReason],
+    ]),
+    ...(job.proofs ?? []).map(({ sha256 }) => proofImage(job.jobId, sha256)),
+  );
 }
 
 function proofImage(jobId, sha256) {
   const holder = el("div");
-  ask("JobService/GetProof", { jobId, sha256 }).then(({ proof, content }) => el("img", { class: "proof", alt: gettext("Proof of delivery"), src: `data:${proof.mediaType};base64,${content}` }),
-    (problem) => el("p", { class: "quiet" }, problem.message)).then((made) => holder.append(made));
+  ask("JobService/GetProof", { jobId, sha256 })
+    .then(
+      ({ proof, content }) =>
+        el("img", {
+          class: "proof",
+          alt: gettext("Proof of delivery"),
+          src: `data:${proof.mediaType};base64,${content}`,
+        }),
+      (problem) => el("p", { class: "quiet" }, problem.message),
+    )
+    .then((made) => holder.append(made));
   return holder;
 }
 
 function confirmCancel({ jobId, number, state, reservation }) {
-  const error = errorLine(), id = requestId(), isFree = UNASSIGNED.includes(state) && !reservation;
+  const error = errorLine(),
+    id = requestId(),
+    isFree = UNASSIGNED.includes(state) && !reservation;
   const cancel = attempting(error, async () => {
     await ask("JobService/CancelJob", { requestId: id, clientId, jobId });
     await load();
     for (const open of document.querySelectorAll("dialog")) open.close();
     toast(gettext("Job #{number} is cancelled.", { number }));
   });
-  const dialog = openDialog(gettext("Cancel job #{number}?", { number }), [
-    el("p", {}, isFree ? gettext("It is free while no courier has accepted the job.") : gettext("A courier has accepted the job, so a fee may apply.")), error,
-    el("div", { class: "buttons end" }, button(gettext("Keep it"), () => dialog.close(), { autofocus: true }), button(gettext("Cancel the order"), cancel, { class: "danger" }))], "narrow");
+  const dialog = openDialog(
+    gettext("Cancel job #{number}?", { number }),
+    [
+      el(
+        "p",
+        {},
+        isFree
+          ? gettext("It is free while no courier has accepted the job.")
+          : gettext("A courier has accepted the job, so a fee may apply."),
+      ),
+      error,
+      el(
+        "div",
+        { class: "buttons end" },
+        button(gettext("Keep it"), () => dialog.close(), { autofocus: true }),
+        button(gettext("Cancel the order"), cancel, { class: "danger" }),
+      ),
+    ],
+    "narrow",
+  );
 }
 
 // --- Start
 
-$("order-tools").prepend(button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: load }), { class: "primary", icon: "add" }),
-  button(gettext("Import"), () => openImport({ clientId, onImported: load }), { icon: "upload" }));
+$("order-tools").prepend(
+  button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: load }), { class: "primary", icon: "add" }),
+  button(gettext("Import"), () => openImport({ clientId, onImported: load }), { icon: "upload" }),
+);
 $("search").addEventListener("input", show);
-$("more").addEventListener("click", () => { endedCount += PAGE; load(); });
-feed(inMarket("/me/feed"), { changed: ({ time }) => { market.time = time; load(); } });
-ask("PeopleService/GetProfile", { personId: clientId }).then(({ profile }) => { $("client-name").textContent = profile.displayName ?? ""; }, () => {});
+$("more").addEventListener("click", () => {
+  endedCount += PAGE;
+  load();
+});
+feed(inMarket("/me/feed"), {
+  changed: ({ time }) => {
+    market.time = time;
+    load();
+  },
+});
+ask("PeopleService/GetProfile", { personId: clientId }).then(
+  ({ profile }) => {
+    $("client-name").textContent = profile.displayName ?? "";
+  },
+  () => {},
+);

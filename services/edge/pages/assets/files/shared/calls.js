@@ -9,40 +9,56 @@ export const MARKET = "market";
 export const marketInAddress = () => new URLSearchParams(location.search).get(MARKET) ?? "";
 
 /** Return a path of the server for the market that this page shows. */
-export const inMarket = (path) => (marketInAddress() ? `${path}?${MARKET}=${encodeURIComponent(marketInAddress())}` : path);
+export const inMarket = (path) =>
+  marketInAddress() ? `${path}?${MARKET}=${encodeURIComponent(marketInAddress())}` : path;
 
 let checkViewer = async () => false;
 
 /** Run ``check()`` when the server may have refused the viewer's token. It resolves to true if there is a new one. */
-export const onRefusal = (check) => { checkViewer = check; };
+export const onRefusal = (check) => {
+  checkViewer = check;
+};
 
 let role = "";
 
 /** Make all calls in one of the viewer's roles. With an empty name, the server chooses the role. */
-export const actAs = (name) => { role = name; };
+export const actAs = (name) => {
+  role = name;
+};
 
 function post(method, type, body, signal) {
-  const send = () => fetch(inMarket(`/api/${method}`), { method: "POST", headers: { "Content-Type": type, "Accept-Language": language, "gig-role": role }, body, signal });
-  return send().catch((problem) => { throw signal?.aborted ? problem : new Error(gettext("The server cannot be reached. Check your connection.")); });
+  const send = () =>
+    fetch(inMarket(`/api/${method}`), {
+      method: "POST",
+      headers: { "Content-Type": type, "Accept-Language": language, "gig-role": role },
+      body,
+      signal,
+    });
+  return send().catch((problem) => {
+    throw signal?.aborted ? problem : new Error(gettext("The server cannot be reached. Check your connection."));
+  });
 }
 
 /** Call a method, such as JobService/GetJob, with JSON. Throws as readResponse does; the error has no status if no response came. */
 export async function ask(method, request = {}, signal = undefined) {
-  const send = () => post(method, "application/json", JSON.stringify(request), signal), response = await send();
-  return readResponse(response.status === 401 && await checkViewer() ? await send() : response);
+  const send = () => post(method, "application/json", JSON.stringify(request), signal),
+    response = await send();
+  return readResponse(response.status === 401 && (await checkViewer()) ? await send() : response);
 }
 
 // In the Connect protocol, each message of a stream begins with a byte of flags and four bytes of length.
-const HEAD = 5, LAST = 2;
+const HEAD = 5,
+  LAST = 2;
 
 /** Yield the responses of a method that streams them. Throws as `ask` does, with the error that ends the stream. */
 export async function* stream(method, request, signal) {
-  const text = new TextEncoder().encode(JSON.stringify(request)), head = new DataView(new ArrayBuffer(HEAD));
+  const text = new TextEncoder().encode(JSON.stringify(request)),
+    head = new DataView(new ArrayBuffer(HEAD));
   head.setUint32(1, text.length);
   const response = await post(method, "application/connect+json", new Blob([head, text]), signal);
   if (!response.ok) await readResponse(response);
   let bytes = new Uint8Array();
-  for (const reader = response.body.getReader(); ;) {
+  for (const reader = response.body.getReader(); ; ) {
     const end = bytes.length < HEAD ? Infinity : HEAD + new DataView(bytes.buffer).getUint32(1);
     if (bytes.length < end) {
       const { value, done } = await reader.read();
@@ -69,21 +85,33 @@ export async function loadMarket() {
 export async function readResponse(response) {
   const text = await response.text();
   let body = {};
-  try { body = JSON.parse(text); } catch { body = { message: text }; }
+  try {
+    body = JSON.parse(text);
+  } catch {
+    body = { message: text };
+  }
   if (response.status === 401) checkViewer();
-  if (!response.ok) throw Object.assign(new Error(body.message || `HTTP ${response.status}`), { status: response.status, code: body.code, details: body.details ?? [] });
+  if (!response.ok)
+    throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {
+      status: response.status,
+      code: body.code,
+      details: body.details ?? [],
+    });
   return body;
 }
 
 /** Return an idempotency key for a call that changes something. A repeated call with the same key changes nothing more. */
-export const requestId = () => `page-${[...crypto.getRandomValues(new Uint8Array(12))].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+export const requestId = () =>
+  `page-${[...crypto.getRandomValues(new Uint8Array(12))].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 
 export const RETRY_MS = 1500;
 // For each open feed, the function that connects it again.
 const feeds = new Set();
 
 /** Connect all feeds again without a notice, so that they use a new token. */
-export const reopenFeeds = () => { for (const reopen of feeds) reopen(); };
+export const reopenFeeds = () => {
+  for (const reopen of feeds) reopen();
+};
 
 // A server that sends nothing for this long counts as lost, even if the connection stays open.
 const SILENCE_MS = 30_000;
@@ -91,13 +119,21 @@ const SILENCE_MS = 30_000;
 /** Say in the page's bar whether the server is reached. ``state``: live, away or empty. */
 export function showConnection(state, text) {
   const status = $("connection");
-  if (status.textContent !== text) { status.className = state; status.textContent = text; }
+  if (status.textContent !== text) {
+    status.className = state;
+    status.textContent = text;
+  }
 }
 
 /** Receive server-sent events, also after a restart of the server. Returns a function that ends them. ``lost()``: runs when they stop coming. */
 export function feed(path, handlers, lost = () => {}) {
-  let source, timer, ended = false;
-  const later = (work, delayMs) => { clearTimeout(timer); timer = setTimeout(work, delayMs); };
+  let source,
+    timer,
+    ended = false;
+  const later = (work, delayMs) => {
+    clearTimeout(timer);
+    timer = setTimeout(work, delayMs);
+  };
   const retry = () => {
     showConnection("away", gettext("reconnecting…"));
     lost();
@@ -110,13 +146,25 @@ export function feed(path, handlers, lost = () => {}) {
     source = new EventSource(path);
     later(retry, SILENCE_MS);
     for (const [name, handle] of Object.entries(handlers)) {
-      source.addEventListener(name, (event) => { showConnection("live", gettext("live")); later(retry, SILENCE_MS); handle(JSON.parse(event.data)); });
+      source.addEventListener(name, (event) => {
+        showConnection("live", gettext("live"));
+        later(retry, SILENCE_MS);
+        handle(JSON.parse(event.data));
+      });
     }
     source.addEventListener("error", retry);
   };
   showConnection("", gettext("connecting…"));
   open();
-  const reopen = () => { source.close(); open(); };
+  const reopen = () => {
+    source.close();
+    open();
+  };
   feeds.add(reopen);
-  return () => { feeds.delete(reopen); ended = true; clearTimeout(timer); source.close(); };
+  return () => {
+    feeds.delete(reopen);
+    ended = true;
+    clearTimeout(timer);
+    source.close();
+  };
 }

@@ -5,12 +5,19 @@ import { gettext } from "/assets/shared/language.js";
 const NARROW = 520;
 
 function layout(axis, extra = {}) {
-  const ink = colour("ink"), line = colour("line");
+  const ink = colour("ink"),
+    line = colour("line");
   const axes = { gridcolor: line, zerolinecolor: line, linecolor: line, fixedrange: true };
   return {
-    margin: { l: 44, r: 8, t: 8, b: 42 }, paper_bgcolor: "rgba(0,0,0,0)", plot_bgcolor: "rgba(0,0,0,0)",
-    font: { color: ink, size: innerWidth < NARROW ? 11 : 12, family: "system-ui, sans-serif" }, bargap: 0.08,
-    legend: { orientation: "h", y: 1.12, x: 0 }, xaxis: { ...axes, title: { text: axis } }, yaxis: { ...axes, rangemode: "tozero" }, ...extra,
+    margin: { l: 44, r: 8, t: 8, b: 42 },
+    paper_bgcolor: "rgba(0,0,0,0)",
+    plot_bgcolor: "rgba(0,0,0,0)",
+    font: { color: ink, size: innerWidth < NARROW ? 11 : 12, family: "system-ui, sans-serif" },
+    bargap: 0.08,
+    legend: { orientation: "h", y: 1.12, x: 0 },
+    xaxis: { ...axes, title: { text: axis } },
+    yaxis: { ...axes, rangemode: "tozero" },
+    ...extra,
   };
 }
 
@@ -18,15 +25,29 @@ const OPTIONS = { displayModeBar: false, responsive: true };
 
 // Plotly takes a second to start, so it is loaded when the viewer comes near a chart. By chart: how to draw it then.
 const waiting = new Map();
-const near = new IntersectionObserver((entries) => { if (entries.some((entry) => entry.isIntersecting)) loadPlotly(); }, { rootMargin: "200px" });
+const near = new IntersectionObserver(
+  (entries) => {
+    if (entries.some((entry) => entry.isIntersecting)) loadPlotly();
+  },
+  { rootMargin: "200px" },
+);
 
 async function loadPlotly() {
   near.disconnect();
-  try { await loaded("script", { src: "/assets/plotly.min.js" }); } catch (problem) { console.warn(problem.message); }
+  try {
+    await loaded("script", { src: "/assets/plotly.min.js" });
+  } catch (problem) {
+    console.warn(problem.message);
+  }
   for (const [chart, drawNow] of waiting) {
-    if (globalThis.Plotly) { drawNow(); continue; }
+    if (globalThis.Plotly) {
+      drawNow();
+      continue;
+    }
     chart.style.height = "auto";
-    chart.textContent = gettext("For charts, run on the server: {command}", { command: "pip install 'gig-dispatch[charts]'" });
+    chart.textContent = gettext("For charts, run on the server: {command}", {
+      command: "pip install 'gig-dispatch[charts]'",
+    });
   }
 }
 
@@ -36,7 +57,10 @@ function draw(id, traces, shown, sentence) {
   chart.setAttribute("aria-label", sentence);
   chart.hidden = !traces.length;
   if (chart.hidden) return;
-  if (globalThis.Plotly) { Plotly.react(chart, traces, shown, OPTIONS); return; }
+  if (globalThis.Plotly) {
+    Plotly.react(chart, traces, shown, OPTIONS);
+    return;
+  }
   if (!waiting.has(chart)) near.observe(chart);
   waiting.set(chart, () => Plotly.react(chart, traces, shown, OPTIONS));
 }
@@ -50,10 +74,18 @@ export function buckets(id, axis, series, say, sentence) {
   const first = Math.min(...used.map((one) => one.counts.findIndex((count) => count)), 0);
   const last = Math.max(...used.map((one) => one.counts.findLastIndex((count) => count)), 1);
   const traces = used.map((one) => {
-    const edges = one.edges.map(say), names = [...edges.map((edge) => `≤ ${edge}`), `> ${edges.at(-1)}`];
-    return { type: "bar", name: one.name, x: names.slice(first, last + 1), y: one.counts.slice(first, last + 1), marker: { color: colour(one.colour) } };
+    const edges = one.edges.map(say),
+      names = [...edges.map((edge) => `≤ ${edge}`), `> ${edges.at(-1)}`];
+    return {
+      type: "bar",
+      name: one.name,
+      x: names.slice(first, last + 1),
+      y: one.counts.slice(first, last + 1),
+      marker: { color: colour(one.colour) },
+    };
   });
-  const shown = layout(axis, { showlegend: used.length > 1 }), labels = traces[0]?.x ?? [];
+  const shown = layout(axis, { showlegend: used.length > 1 }),
+    labels = traces[0]?.x ?? [];
   const every = Math.ceil(labels.length / (innerWidth < NARROW ? 4 : 7));
   const ticks = labels.filter((_, place) => place % every === 0);
   Object.assign(shown.xaxis, { tickvals: ticks, tickangle: 0, showgrid: false });
@@ -62,11 +94,32 @@ export function buckets(id, axis, series, say, sentence) {
 
 /** One bar, cut into parts: [{name, colour, value, text}]. */
 export function parts(id, rows, sentence) {
-  const traces = !rows.some((row) => row.value) ? [] : rows.map((row) => ({
-    type: "bar", orientation: "h", name: row.name, x: [row.value], y: ["time"], marker: { color: colour(row.colour) },
-    text: [row.text], textposition: "inside", insidetextanchor: "middle", hovertemplate: `${row.name}: ${row.text}<extra></extra>`,
-  }));
+  const traces = !rows.some((row) => row.value)
+    ? []
+    : rows.map((row) => ({
+        type: "bar",
+        orientation: "h",
+        name: row.name,
+        x: [row.value],
+        y: ["time"],
+        marker: { color: colour(row.colour) },
+        text: [row.text],
+        textposition: "inside",
+        insidetextanchor: "middle",
+        hovertemplate: `${row.name}: ${row.text}<extra></extra>`,
+      }));
   // A new object for each axis, because Plotly writes the axis's range into it.
   const hidden = () => ({ visible: false, fixedrange: true });
-  draw(id, traces, layout("", { barmode: "stack", xaxis: hidden(), yaxis: hidden(), margin: { l: 4, r: 4, t: 4, b: 4 }, legend: { orientation: "h", y: -0.2, x: 0, traceorder: "normal" } }), sentence);
+  draw(
+    id,
+    traces,
+    layout("", {
+      barmode: "stack",
+      xaxis: hidden(),
+      yaxis: hidden(),
+      margin: { l: 4, r: 4, t: 4, b: 4 },
+      legend: { orientation: "h", y: -0.2, x: 0, traceorder: "normal" },
+    }),
+    sentence,
+  );
 }

@@ -13,7 +13,8 @@ const deciderOf = (decision) => name(decision.decider, "DECIDER_");
 const QUOTATION = /(?<=: )[“„«]\s?(.*?)\s?[”“»](?=\.|$)/s;
 
 /** Return the parts of a sentence, with a person's own words as a quotation. */
-export const withQuotations = (sentence = "") => sentence.split(QUOTATION).map((part, place) => (place % 2 ? el("q", {}, part) : part));
+export const withQuotations = (sentence = "") =>
+  sentence.split(QUOTATION).map((part, place) => (place % 2 ? el("q", {}, part) : part));
 
 /** Return the name of a decision's rule. The sentence already gives the reason that follows a colon. */
 function ruleOf({ rule = "–" }) {
@@ -23,60 +24,120 @@ function ruleOf({ rule = "–" }) {
 
 function valued(input) {
   if (input.amount) return moneyOf(input.amount);
-  return input.unit === "s" ? span(input.value ?? 0) : `${number(input.value ?? 0)} ${translatedName(input.unit ?? "")}`;
+  return input.unit === "s"
+    ? span(input.value ?? 0)
+    : `${number(input.value ?? 0)} ${translatedName(input.unit ?? "")}`;
 }
 
 const inSeconds = (cost) => `${number(Number(cost ?? 0) / 1000)} s`;
 
 function inputs(rows) {
-  return rows?.length ? table(gettext("Inputs"), [gettext("input"), [gettext("value"), "number"]], rows.map((row) => [words(row.name), [valued(row), "number"]])) : null;
+  return rows?.length
+    ? table(
+        gettext("Inputs"),
+        [gettext("input"), [gettext("value"), "number"]],
+        rows.map((row) => [words(row.name), [valued(row), "number"]]),
+      )
+    : null;
 }
 
 // The server replaces the ids of other people's things by English words, unless the viewer may see them.
-const courierOf = ({ courierId }) => (courierId ?? "another courier").replace(/^another courier/, gettext("another courier"));
-const chosenFor = (job) => (job === "another job" ? gettext("chosen for another job") : gettext("chosen for {job}", { job }));
+const courierOf = ({ courierId }) =>
+  (courierId ?? "another courier").replace(/^another courier/, gettext("another courier"));
+const chosenFor = (job) =>
+  job === "another job" ? gettext("chosen for another job") : gettext("chosen for {job}", { job });
 
 function reason(offer) {
   const why = offer?.reason;
   if (!why) return [];
-  const terms = table(gettext("Cost of this pair, in seconds of pickup time"), [gettext("term"), [gettext("cost"), "number"]],
-    [...(why.terms ?? []).map((term) => [words(term.name), [inSeconds(term.cost), "number"]]), [gettext("total"), [inSeconds(why.cost), "number"]]]);
-  const others = (why.alternatives ?? []).map((other) => [courierOf(other), [inSeconds(other.cost), "number"],
-    [other.pickupDuration ? span(seconds(other.pickupDuration)) : "", "number"], other.chosenForJobId ? chosenFor(other.chosenForJobId) : ""]);
-  const filters = (why.gates ?? []).filter((count) => count.removed).map((count) => [name(count.gate, "ELIGIBILITY_FILTER_"), [number(count.removed), "number"]]);
+  const terms = table(
+    gettext("Cost of this pair, in seconds of pickup time"),
+    [gettext("term"), [gettext("cost"), "number"]],
+    [
+      ...(why.terms ?? []).map((term) => [words(term.name), [inSeconds(term.cost), "number"]]),
+      [gettext("total"), [inSeconds(why.cost), "number"]],
+    ],
+  );
+  const others = (why.alternatives ?? []).map((other) => [
+    courierOf(other),
+    [inSeconds(other.cost), "number"],
+    [other.pickupDuration ? span(seconds(other.pickupDuration)) : "", "number"],
+    other.chosenForJobId ? chosenFor(other.chosenForJobId) : "",
+  ]);
+  const filters = (why.gates ?? [])
+    .filter((count) => count.removed)
+    .map((count) => [name(count.gate, "ELIGIBILITY_FILTER_"), [number(count.removed), "number"]]);
   return [
-    others.length ? table(gettext("Couriers compared, lowest cost first"), [gettext("courier"), [gettext("cost"), "number"], [gettext("to the pickup"), "number"], ""], others) : null,
-    filters.length ? table(gettext("Couriers who could not take the job"), [gettext("eligibility filter"), [gettext("couriers"), "number"]], filters) : null,
-    why.terms ? terms : null];
+    others.length
+      ? table(
+          gettext("Couriers compared, lowest cost first"),
+          [gettext("courier"), [gettext("cost"), "number"], [gettext("to the pickup"), "number"], ""],
+          others,
+        )
+      : null,
+    filters.length
+      ? table(
+          gettext("Couriers who could not take the job"),
+          [gettext("eligibility filter"), [gettext("couriers"), "number"]],
+          filters,
+        )
+      : null,
+    why.terms ? terms : null,
+  ];
 }
 
 function priced(label, price) {
   if (!price?.total) return null;
   const currency = currencyOf(price.total);
-  const rows = (price.lines ?? []).map((line) => [name(line.kind, "PRICE_LINE_KIND_"), line.rule ?? "", [money(line.minorUnits, currency), "number"]]);
-  return table(label, [gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]], [...rows, [gettext("total"), "", [moneyOf(price.total), "number"]]]);
+  const rows = (price.lines ?? []).map((line) => [
+    name(line.kind, "PRICE_LINE_KIND_"),
+    line.rule ?? "",
+    [money(line.minorUnits, currency), "number"],
+  ]);
+  return table(
+    label,
+    [gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]],
+    [...rows, [gettext("total"), "", [moneyOf(price.total), "number"]]],
+  );
 }
 
 function contested(review) {
   if (!review) return null;
-  const answer = review.answer ? [`${name(review.outcome, "REVIEW_OUTCOME_")}: `, el("q", {}, review.answer)] : [gettext("waits for a human’s answer")];
+  const answer = review.answer
+    ? [`${name(review.outcome, "REVIEW_OUTCOME_")}: `, el("q", {}, review.answer)]
+    : [gettext("waits for a human’s answer")];
   return el("p", {}, el("strong", {}, gettext("Contest:")), " ", ...answer);
 }
 
 /** Return the elements that explain a decision. */
 export function explained(decision) {
   const offered = decision.offer ?? {};
-  const facts = [[gettext("decided by"), decision.decidedBy || deciderOf(decision)], [gettext("rule"), ruleOf(decision)], [gettext("policy"), gettext("version {number}", { number: decision.policyVersion ?? "–" })]];
+  const facts = [
+    [gettext("decided by"), decision.decidedBy || deciderOf(decision)],
+    [gettext("rule"), ruleOf(decision)],
+    [gettext("policy"), gettext("version {number}", { number: decision.policyVersion ?? "–" })],
+  ];
   if (decision.personId) facts.push([gettext("about"), decision.personId]);
   if (decision.jobId) facts.push([gettext("job"), decision.jobNumber ? `#${decision.jobNumber}` : decision.jobId]);
   return [
     decision.sentence ? el("p", { class: "sentence" }, ...withQuotations(decision.sentence)) : null,
-    factList(facts), ...reason(offered), inputs(decision.inputs), priced(gettext("Fare"), decision.fare), priced(gettext("Pay"), decision.pay), contested(decision.review),
+    factList(facts),
+    ...reason(offered),
+    inputs(decision.inputs),
+    priced(gettext("Fare"), decision.fare),
+    priced(gettext("Pay"), decision.pay),
+    contested(decision.review),
   ].filter(Boolean);
 }
 
 /** Open the dialog. ``more``: elements below the explanation. */
 export function open(decision, ...more) {
-  const title = gettext("{kind} decision, {time}", { kind: capital(kindOf(decision)), time: moment(Date.parse(decision.time) / 1000) });
-  return Object.assign(openDialog(title, [el("div", { id: "decision-body", class: "stack" }, ...explained(decision)), ...more]), { id: "decision" });
+  const title = gettext("{kind} decision, {time}", {
+    kind: capital(kindOf(decision)),
+    time: moment(Date.parse(decision.time) / 1000),
+  });
+  return Object.assign(
+    openDialog(title, [el("div", { id: "decision-body", class: "stack" }, ...explained(decision)), ...more]),
+    { id: "decision" },
+  );
 }

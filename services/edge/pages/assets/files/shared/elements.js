@@ -16,41 +16,62 @@ export function el(tag, attributes = {}, ...children) {
 
 // Strokes on a grid of 24 by 24.
 const ICONS = {
-  add: "M12 5v14M5 12h14", close: "M6 6l12 12M18 6 6 18", check: "m5 12.5 4.5 4.5L19 7.5", back: "m14.5 5-7 7 7 7", next: "m9.5 5 7 7-7 7", menu: "M4 7h16M4 12h16M4 17h16",
-  search: "M17 10.5a6.5 6.5 0 1 1-13 0 6.5 6.5 0 0 1 13 0ZM15.2 15.2 20 20", upload: "M12 16V4M7 9l5-5 5 5M4 16v4h16v-4", download: "M12 4v12M7 11l5 5 5-5M4 16v4h16v-4",
-  alert: "M12 4 2.5 20h19ZM12 10v4.5M12 17.3v.2", clock: "M21 12a9 9 0 1 1-18 0 9 9 0 0 1 18 0ZM12 7v5l3.5 2", copy: "M9 9h11v11H9ZM15 5V4H4v11h1",
-  pin: "M12 21s7-6.2 7-11a7 7 0 0 0-14 0c0 4.8 7 11 7 11ZM14.5 10a2.5 2.5 0 1 1-5 0 2.5 2.5 0 0 1 5 0Z", navigate: "M20 4 4 11l7 2 2 7Z",
-  phone: "M5 4h4l1.5 4.5L8 10.5a11 11 0 0 0 5.5 5.5l2-2.5L20 15v4l-1.5 1A15.5 15.5 0 0 1 4 5.5Z", camera: "M3 8h4l2-3h6l2 3h4v11H3ZM15.5 13a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0Z",
-  person: "M16 8a4 4 0 1 1-8 0 4 4 0 0 1 8 0ZM4.5 20.5a7.5 6 0 0 1 15 0", box: "M12 3 4 7.5v9L12 21l8-4.5v-9ZM4 7.5l8 4.5 8-4.5M12 12v9", cash: "M3 6.5h18v11H3ZM14.5 12a2.5 2.5 0 1 1-5 0 2.5 2.5 0 0 1 5 0Z",
-  star: "m12 3.5 2.6 5.5 5.9.8-4.3 4.1 1.1 5.9L12 16.9l-5.3 2.9 1.1-5.9L3.5 9.8 9.4 9Z", layers: "M12 4 3 9l9 5 9-5ZM3 14.5l9 5 9-5", link: "m9.5 14.5 5-5M10.5 7 12 5.5a4.6 4.6 0 0 1 6.5 6.5L17 13.5M13.5 17 12 18.5A4.6 4.6 0 0 1 5.5 12L7 10.5",
+  add: "M12 5v14M5 12h14",
+  close: "M6 6l12 12M18 6 6 18",
+  check: "m5 12.5 4.5 4.5L19 7.5",
+  back: "m14.5 5-7 7 7 7",
+  next: "m9.5 5 7 7-7 7",
+  menu: "M4 7h16M4 12h16M4 17h16",
+  search: "M17 10.5a6.5 6.5 0 1 1-13 0 6.5 6.5 0 0 1 13 0ZM15.2 15.2 20 20",
+  upload: "M12 16V4M7 9l5-5 5 5M4 16v4h16v-4",
+  download: "M12 4v12M7 11l5 5 5-5M4 16v4h16v-4",
+  alert: "M12 4 2.5 20h19ZM12 10v4.5M12 17.3v.2",
+  clock: "M21 12a9 9 0 1 1-18 0 9 9 0 0 1 18 0ZM12 7v5l3.5 2",
+  copy: "M9 9h11v11H9ZM15 5V4H4v11h1",
+  pin: "M12 21s7-6.2 7-11a7 7 0 0 0-14 0c0 4.8 7 11 7 11ZM14.5 10a2.5 2.5 0 1 1-5 0 2.5 2.5 0 0 1 5 0Z",
+  navigate: "M20 4 4 11l7 2 2 7Z",
+  phone: "M5 4h4l1.5 4.5L8 10.5a11 11 0 0 0 5.5 5.5l2-2.5L20 15v4l-1.5 1A15.5 15.5 0 0 1 4 5.5Z",
+  camera: "M3 8h4l2-3h6l2 3h4v11H3ZM15.5 13a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0Z",
+  person: "M16 8a4 4 0 1 1-8 0 4 4 0 0 1 8 0ZM4.5 20.5a7.5 6 0 0 1 15 0",
+  box: "M12 3 4 7.5v9L12 21l8-4.5v-9ZM4 7.5l8 4.5 8-4.5M12 12v9",
+  cash: "M3 6.5h18v11H3ZM14.5 12a2.5 2.5 0 1 1-5 0 2.5 2.5 0 0 1 5 0Z",
+  star: "m12 3.5 2.6 5.5 5.9.8-4.3 4.1 1.1 5.9L12 16.9l-5.3 2.9 1.1-5.9L3.5 9.8 9.4 9Z",
+  layers: "M12 4 3 9l9 5 9-5ZM3 14.5l9 5 9-5",
+  link: "m9.5 14.5 5-5M10.5 7 12 5.5a4.6 4.6 0 0 1 6.5 6.5L17 13.5M13.5 17 12 18.5A4.6 4.6 0 0 1 5.5 12L7 10.5",
 };
 
 /** Create an icon, which screen readers skip. */
 export function icon(name) {
   const [svg, path] = ["svg", "path"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
-  for (const [key, value] of Object.entries({ viewBox: "0 0 24 24", class: "icon", "aria-hidden": "true" })) svg.setAttribute(key, value);
+  for (const [key, value] of Object.entries({ viewBox: "0 0 24 24", class: "icon", "aria-hidden": "true" }))
+    svg.setAttribute(key, value);
   path.setAttribute("d", ICONS[name]);
   svg.append(path);
   return svg;
 }
 
 /** Create a button. ``attributes.icon``: the name of an icon before the text. */
-export const button = (text, onclick, { icon: name, ...attributes } = {}) => el("button", { type: "button", onclick, ...attributes }, name && icon(name), text);
-export const iconButton = (name, label, onclick, attributes = {}) => button(null, onclick, { icon: name, class: "plain square", "aria-label": label, title: label, ...attributes });
+export const button = (text, onclick, { icon: name, ...attributes } = {}) =>
+  el("button", { type: "button", onclick, ...attributes }, name && icon(name), text);
+export const iconButton = (name, label, onclick, attributes = {}) =>
+  button(null, onclick, { icon: name, class: "plain square", "aria-label": label, title: label, ...attributes });
 
 /** ``tone``: good, warn, bad, info, offered, or empty for grey. */
 export const badge = (text, tone = "") => el("span", { class: `badge ${tone}` }, text);
 
 /** ``rows``: [name, value, title, colour of a dot, class of the value], the last three optional. */
 export function figures(list, rows) {
-  list.replaceChildren(...rows.map(([name, value, title, colour, level]) => {
-    const dot = colour && el("span", { class: "dot", style: `color: var(--${colour})` });
-    return el("div", { title }, el("dt", {}, dot, name), el("dd", { class: level }, value));
-  }));
+  list.replaceChildren(
+    ...rows.map(([name, value, title, colour, level]) => {
+      const dot = colour && el("span", { class: "dot", style: `color: var(--${colour})` });
+      return el("div", { title }, el("dt", {}, dot, name), el("dd", { class: level }, value));
+    }),
+  );
 }
 
 /** Create the items of a list of facts from [name, value] rows. Rows without a value are left out. */
-export const factItems = (rows) => rows.filter(([, value]) => value).map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value)));
+export const factItems = (rows) =>
+  rows.filter(([, value]) => value).map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value)));
 export const factList = (rows) => el("dl", { class: "facts-list" }, ...factItems(rows));
 
 /** Create a table from rows of cells. A cell is text or [text, "number"]. */
@@ -59,9 +80,13 @@ export function table(caption, heads, rows) {
     const [text, kind] = Array.isArray(content) ? content : [content, null];
     return el(tag, { class: kind, scope: tag === "th" ? "col" : null }, text);
   };
-  return el("table", {}, el("caption", {}, caption),
+  return el(
+    "table",
+    {},
+    el("caption", {}, caption),
     el("thead", {}, el("tr", {}, ...heads.map((head) => cell("th", head)))),
-    el("tbody", {}, ...rows.map((row) => el("tr", {}, ...row.map((content) => cell("td", content))))));
+    el("tbody", {}, ...rows.map((row) => el("tr", {}, ...row.map((content) => cell("td", content))))),
+  );
 }
 
 let fields = 0;
@@ -71,11 +96,18 @@ export function field(label, control, hint = "") {
   const id = `field-${++fields}`;
   control.id = id;
   if (hint) control.setAttribute("aria-describedby", `${id}-hint`);
-  return el("div", { class: "field" }, el("label", { for: id }, label), control, hint ? el("small", { class: "quiet", id: `${id}-hint` }, hint) : null);
+  return el(
+    "div",
+    { class: "field" },
+    el("label", { for: id }, label),
+    control,
+    hint ? el("small", { class: "quiet", id: `${id}-hint` }, hint) : null,
+  );
 }
 
 /** Create a select with [value, text] options. */
-export const choice = (attributes, options) => el("select", attributes, ...options.map(([value, text]) => el("option", { value }, text)));
+export const choice = (attributes, options) =>
+  el("select", attributes, ...options.map(([value, text]) => el("option", { value }, text)));
 
 /** Create a line for errors, which screen readers announce. */
 export const errorLine = () => el("p", { class: "error", role: "alert" });
@@ -90,7 +122,11 @@ export function attempting(line, work) {
     isBusy = true;
     control?.setAttribute("aria-busy", "true");
     line.textContent = "";
-    try { await work(event); } catch (problem) { line.textContent = problem.message; }
+    try {
+      await work(event);
+    } catch (problem) {
+      line.textContent = problem.message;
+    }
     isBusy = false;
     control?.removeAttribute("aria-busy");
   };
@@ -101,8 +137,17 @@ let dialogs = 0;
 /** Open a modal dialog, which leaves the page when it closes. ``size``: narrow, wide or empty. Returns the element. */
 export function openDialog(title, content, size = "") {
   const heading = el("h2", { id: `dialog-${++dialogs}`, tabindex: "-1" }, title);
-  const dialog = el("dialog", { class: size, "aria-labelledby": heading.id, onclose: () => dialog.remove() },
-    el("div", { class: "title" }, heading, iconButton("close", gettext("Close"), () => dialog.close())), ...[content].flat());
+  const dialog = el(
+    "dialog",
+    { class: size, "aria-labelledby": heading.id, onclose: () => dialog.remove() },
+    el(
+      "div",
+      { class: "title" },
+      heading,
+      iconButton("close", gettext("Close"), () => dialog.close()),
+    ),
+    ...[content].flat(),
+  );
   document.body.append(dialog);
   dialog.showModal();
   (dialog.querySelector("[autofocus]") ?? heading).focus({ preventScroll: true });
@@ -116,18 +161,25 @@ let toastTimer = 0;
 export function toast(text) {
   $("toast").textContent = text;
   clearTimeout(toastTimer);
-  toastTimer = setTimeout(() => { $("toast").textContent = ""; }, TOAST_MS);
+  toastTimer = setTimeout(() => {
+    $("toast").textContent = "";
+  }, TOAST_MS);
 }
 document.body.append(el("p", { id: "toast", role: "status" }));
 
 /** Create a field with a text, such as a link, and a button that copies it. */
 export function copyField(label, text, hint = "") {
-  const input = el("input", { readonly: true, value: text, onfocus: () => input.select() }), made = field(label, input, hint);
-  const copy = button(gettext("Copy"), async () => {
-    input.select();
-    await (navigator.clipboard?.writeText(text) ?? document.execCommand("copy")); // without HTTPS, there is no clipboard
-    copy.replaceChildren(icon("check"), gettext("Copied"));
-  }, { icon: "copy" });
+  const input = el("input", { readonly: true, value: text, onfocus: () => input.select() }),
+    made = field(label, input, hint);
+  const copy = button(
+    gettext("Copy"),
+    async () => {
+      input.select();
+      await (navigator.clipboard?.writeText(text) ?? document.execCommand("copy")); // without HTTPS, there is no clipboard
+      copy.replaceChildren(icon("check"), gettext("Copied"));
+    },
+    { icon: "copy" },
+  );
   made.children[0].after(el("div", { class: "joined" }, input, copy));
   return made;
 }
@@ -143,27 +195,38 @@ const drawn = new WeakMap();
 
 /** Make a list show ``items``. Only items that have changed are drawn again, and the keyboard focus stays on its item. */
 export function showItems(list, items, keyOf, draw) {
-  const known = drawn.get(list) ?? new Map(), next = new Map(), focused = document.activeElement, controls = (element) => [element, ...element.querySelectorAll("a, button, input")];
+  const known = drawn.get(list) ?? new Map(),
+    next = new Map(),
+    focused = document.activeElement,
+    controls = (element) => [element, ...element.querySelectorAll("a, button, input")];
   let refocus = null;
   for (const item of items) {
-    const key = keyOf(item), text = JSON.stringify(item), old = known.get(key), element = old?.text === text ? old.element : draw(item);
+    const key = keyOf(item),
+      text = JSON.stringify(item),
+      old = known.get(key),
+      element = old?.text === text ? old.element : draw(item);
     if (old?.element.contains(focused)) refocus = controls(element)[controls(old.element).indexOf(focused)];
     next.set(key, { text, element });
   }
-  const wanted = [...next.values()].map(({ element }) => element), kept = new Set(wanted);
+  const wanted = [...next.values()].map(({ element }) => element),
+    kept = new Set(wanted);
   for (const child of [...list.children]) if (!kept.has(child)) child.remove();
-  for (const [place, element] of wanted.entries()) if (list.children[place] !== element) list.insertBefore(element, list.children[place] ?? null);
+  for (const [place, element] of wanted.entries())
+    if (list.children[place] !== element) list.insertBefore(element, list.children[place] ?? null);
   if (refocus && refocus !== document.activeElement) refocus.focus({ preventScroll: true });
   drawn.set(list, next);
 }
 
 /** Load a script or style sheet after the rest of the page. Resolves once it is loaded. */
-export const loaded = (tag, attributes) => new Promise((resolve, reject) => {
-  const element = el(tag, attributes);
-  element.addEventListener("load", resolve);
-  element.addEventListener("error", () => reject(new Error(`${attributes.src ?? attributes.href} could not be loaded`)));
-  document.head.prepend(element); // before style.css, whose rules then win
-});
+export const loaded = (tag, attributes) =>
+  new Promise((resolve, reject) => {
+    const element = el(tag, attributes);
+    element.addEventListener("load", resolve);
+    element.addEventListener("error", () =>
+      reject(new Error(`${attributes.src ?? attributes.href} could not be loaded`)),
+    );
+    document.head.prepend(element); // before style.css, whose rules then win
+  });
 
 /** The value of a colour of style.css in the current theme. */
 export function colour(name) {

@@ -4,7 +4,7 @@
 export function ringsOf(geometry) {
   const { type, coordinates, geometries } = geometry ?? {};
   if (type === "GeometryCollection") return geometries.flatMap(ringsOf);
-  return (type === "Polygon" ? [coordinates] : coordinates ?? []).flat().filter((ring) => ring.length);
+  return (type === "Polygon" ? [coordinates] : (coordinates ?? [])).flat().filter((ring) => ring.length);
 }
 
 // Math.min(...) would exceed the largest number of arguments for a whole document of zones.
@@ -15,7 +15,12 @@ const most = (values) => values.reduce((a, b) => Math.max(a, b));
 export function extentOf(rings) {
   const points = rings.flat();
   if (!points.length) return null;
-  const lats = points.map(([, lat]) => lat), plain = points.map(([lng]) => lng), around = plain.map((lng) => (lng < 0 ? lng + 360 : lng));
+  const lats = points.map(([, lat]) => lat),
+    plain = points.map(([lng]) => lng),
+    around = plain.map((lng) => (lng < 0 ? lng + 360 : lng));
   const lngs = most(around) - least(around) < most(plain) - least(plain) ? around : plain;
-  return [[least(lngs), least(lats)], [most(lngs), most(lats)]];
+  return [
+    [least(lngs), least(lats)],
+    [most(lngs), most(lats)],
+  ];
 }

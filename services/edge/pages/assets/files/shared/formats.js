@@ -6,7 +6,11 @@ import { market, money } from "/assets/shared/money.js";
 const PHASES = { P1: "waiting for jobs", P2: "en route to pickup", P2w: "waiting at pickup", P3: "on job" };
 const COURIER_STATES = { free: PHASES.P1, to_pickup: PHASES.P2, at_pickup: PHASES.P2w, with_job: PHASES.P3 };
 const WORDS = { ...PHASES, ...COURIER_STATES, minor_units: "amount" };
-export const words = (name) => (WORDS[name] ?? String(name).replaceAll("_", " ")).split(".").map(translatedName).join(language === "en" ? "." : " – ");
+export const words = (name) =>
+  (WORDS[name] ?? String(name).replaceAll("_", " "))
+    .split(".")
+    .map(translatedName)
+    .join(language === "en" ? "." : " – ");
 
 // --- numbers
 
@@ -20,18 +24,26 @@ export const share = (value) => percent.format(value);
 const DAY_S = 86_400;
 
 export function span(seconds) {
-  const total = Math.round(Math.abs(seconds)), sign = seconds < 0 ? "−" : "";
+  const total = Math.round(Math.abs(seconds)),
+    sign = seconds < 0 ? "−" : "";
   if (Math.abs(seconds) < 10) return `${plain.format(Math.round(seconds * 10) / 10)} s`;
   if (total < 60) return `${sign}${total} s`;
-  if (total >= 2 * DAY_S && total % DAY_S === 0) return gettext("{count} days", { count: sign + whole.format(total / DAY_S) });
-  const [high, low, names] = total < 3600 ? [Math.floor(total / 60), total % 60, ["min", "s"]] : [Math.floor(total / 3600), Math.floor((total % 3600) / 60), ["h", "min"]];
+  if (total >= 2 * DAY_S && total % DAY_S === 0)
+    return gettext("{count} days", { count: sign + whole.format(total / DAY_S) });
+  const [high, low, names] =
+    total < 3600
+      ? [Math.floor(total / 60), total % 60, ["min", "s"]]
+      : [Math.floor(total / 3600), Math.floor((total % 3600) / 60), ["h", "min"]];
   return `${sign}${whole.format(high)} ${names[0]}${low ? ` ${low} ${names[1]}` : ""}`;
 }
 
 /** A duration to the minute: "4 min", "1 h 10 min". */
 export const minutes = (seconds) => (Math.abs(seconds) < 30 ? "0 min" : span(Math.round(seconds / 60) * 60));
 
-export const distance = (metres) => (metres < 950 ? `${whole.format(Math.round(metres / 10) * 10)} m` : `${plain.format(Math.round(metres / 100) / 10)} km`);
+export const distance = (metres) =>
+  metres < 950
+    ? `${whole.format(Math.round(metres / 10) * 10)} m`
+    : `${plain.format(Math.round(metres / 100) / 10)} km`;
 
 export const capital = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
 
@@ -51,12 +63,19 @@ export function measured(value, unit, part, currency) {
   return number(value);
 }
 
-export const FAMILY_NAMES = { monetisation: gettext("Monetisation"), qualification: gettext("Qualification"), automation: gettext("Automation"), governmentality: gettext("Governmentality") };
+export const FAMILY_NAMES = {
+  monetisation: gettext("Monetisation"),
+  qualification: gettext("Qualification"),
+  automation: gettext("Automation"),
+  governmentality: gettext("Governmentality"),
+};
 
 // --- times, in the market's time zone
 
-const MINUTE = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" }, SECOND = { ...MINUTE, second: "2-digit" };
-const DATE = { year: "numeric", month: "short", day: "numeric" }, ZONE = { timeZoneName: "short" };
+const MINUTE = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" },
+  SECOND = { ...MINUTE, second: "2-digit" };
+const DATE = { year: "numeric", month: "short", day: "numeric" },
+  ZONE = { timeZoneName: "short" };
 // Formatters are kept: a new one for each time takes many times as long.
 let formats = null;
 
@@ -66,14 +85,24 @@ export function useTimeZone(timeZone) {
   const format = (options, code = locale) => new Intl.DateTimeFormat(code, { ...options, timeZone });
   try {
     formats = {
-      timeZone, minute: format(MINUTE), second: format(SECOND), clock: format({ ...SECOND, ...ZONE }), today: format({ ...MINUTE, ...ZONE }),
-      day: format({ month: "short", day: "numeric", ...MINUTE }), date: format({ ...DATE, ...MINUTE, ...ZONE }), exact: format({ ...DATE, ...SECOND, ...ZONE }), parts: format({ year: "numeric", month: "2-digit", day: "2-digit", ...SECOND }, "en"),
+      timeZone,
+      minute: format(MINUTE),
+      second: format(SECOND),
+      clock: format({ ...SECOND, ...ZONE }),
+      today: format({ ...MINUTE, ...ZONE }),
+      day: format({ month: "short", day: "numeric", ...MINUTE }),
+      date: format({ ...DATE, ...MINUTE, ...ZONE }),
+      exact: format({ ...DATE, ...SECOND, ...ZONE }),
+      parts: format({ year: "numeric", month: "2-digit", day: "2-digit", ...SECOND }, "en"),
     };
-  } catch { useTimeZone("UTC"); } // the browser is older than the zone
+  } catch {
+    useTimeZone("UTC");
+  } // the browser is older than the zone
 }
 useTimeZone("UTC");
 
-export const moment = (secondsSinceEpoch, withSeconds = true) => (withSeconds ? formats.second : formats.minute).format(secondsSinceEpoch * 1000);
+export const moment = (secondsSinceEpoch, withSeconds = true) =>
+  (withSeconds ? formats.second : formats.minute).format(secondsSinceEpoch * 1000);
 
 /** The time of day with the name of the zone, for the page's clock. */
 export const clockTime = (secondsSinceEpoch) => formats.clock.format(secondsSinceEpoch * 1000);
@@ -93,11 +122,16 @@ export const epoch = (text) => Date.parse(text) / 1000;
 export const timestamp = (secondsSinceEpoch) => new Date(secondsSinceEpoch * 1000).toISOString();
 
 /** A protobuf timestamp as briefly as possible: "14:05", or "3 Jan, 14:05" on another day. Empty without a time. */
-export const shortTime = (text) => (text ? (localDate(epoch(text)) === localDate(market.time) ? formats.minute : formats.day).format(Date.parse(text)) : "");
+export const shortTime = (text) =>
+  text
+    ? (localDate(epoch(text)) === localDate(market.time) ? formats.minute : formats.day).format(Date.parse(text))
+    : "";
 
 /** A time as the value of an input of the type datetime-local, to the second. */
 export function localTime(secondsSinceEpoch) {
-  const { year, month, day, hour, minute, second } = Object.fromEntries(formats.parts.formatToParts(secondsSinceEpoch * 1000).map(({ type, value }) => [type, value]));
+  const { year, month, day, hour, minute, second } = Object.fromEntries(
+    formats.parts.formatToParts(secondsSinceEpoch * 1000).map(({ type, value }) => [type, value]),
+  );
   return `${year.padStart(4, "0")}-${month}-${day}T${hour}:${minute}:${second}`;
 }
 
@@ -106,7 +140,8 @@ export const localDate = (secondsSinceEpoch) => localTime(secondsSinceEpoch).sli
 
 /** The seconds since the Unix epoch of a typed time, or NaN. A time that occurs twice is the first; one that the clocks skip is later. */
 export function typedTime(text) {
-  const shown = Date.parse(`${text}Z`) / 1000, offsetAt = (at) => Date.parse(`${localTime(at)}Z`) / 1000 - at;
+  const shown = Date.parse(`${text}Z`) / 1000,
+    offsetAt = (at) => Date.parse(`${localTime(at)}Z`) / 1000 - at;
   if (Number.isNaN(shown)) return shown;
   const candidates = [shown - DAY_S, shown + DAY_S].map((near) => shown - offsetAt(near));
   return candidates.find((at) => at + offsetAt(at) === shown) ?? candidates[0];
@@ -119,16 +154,33 @@ export const typedDayEnd = (day) => typedTime(new Date(Date.parse(day) + DAY_S *
 export const plainName = (value, prefix) => (value ?? "").replace(prefix, "").replaceAll("_", " ").toLowerCase();
 
 /** A place by its label, or else by its position. */
-export const placeName = (place) => place && (place.label || `${(place.position?.latitude ?? 0).toFixed(5)}, ${(place.position?.longitude ?? 0).toFixed(5)}`);
+export const placeName = (place) =>
+  place &&
+  (place.label || `${(place.position?.latitude ?? 0).toFixed(5)}, ${(place.position?.longitude ?? 0).toFixed(5)}`);
 
 const JOB_STATES = {
-  SCHEDULED: [gettext("scheduled"), ""], QUEUED: [gettext("waiting"), "warn"], OFFERED: [gettext("offered"), "offered"], ASSIGNED: [gettext("en route to pickup"), "info"],
-  AT_PICKUP: [gettext("at the pickup"), "info"], PICKED_UP: [gettext("picked up"), "info"], COMPLETED: [gettext("completed"), "good"], CANCELLED: [gettext("cancelled"), ""],
-  EXPIRED: [gettext("expired"), "bad"], FAILED: [gettext("failed"), "bad"], QUOTED: [gettext("quoted"), ""],
+  SCHEDULED: [gettext("scheduled"), ""],
+  QUEUED: [gettext("waiting"), "warn"],
+  OFFERED: [gettext("offered"), "offered"],
+  ASSIGNED: [gettext("en route to pickup"), "info"],
+  AT_PICKUP: [gettext("at the pickup"), "info"],
+  PICKED_UP: [gettext("picked up"), "info"],
+  COMPLETED: [gettext("completed"), "good"],
+  CANCELLED: [gettext("cancelled"), ""],
+  EXPIRED: [gettext("expired"), "bad"],
+  FAILED: [gettext("failed"), "bad"],
+  QUOTED: [gettext("quoted"), ""],
 };
 
 /** Return [text, tone] of a JobState, as `badge` takes them. */
 export const jobState = (state) => JOB_STATES[state.replace("JOB_STATE_", "")];
 
-const VEHICLES = { FOOT: gettext("on foot"), BICYCLE: gettext("bicycle"), MOTORCYCLE: gettext("motorcycle"), CAR: gettext("car"), VAN: gettext("van") };
-export const vehicleName = (type = "") => VEHICLES[type.replace("VEHICLE_TYPE_", "")] ?? plainName(type, "VEHICLE_TYPE_");
+const VEHICLES = {
+  FOOT: gettext("on foot"),
+  BICYCLE: gettext("bicycle"),
+  MOTORCYCLE: gettext("motorcycle"),
+  CAR: gettext("car"),
+  VAN: gettext("van"),
+};
+export const vehicleName = (type = "") =>
+  VEHICLES[type.replace("VEHICLE_TYPE_", "")] ?? plainName(type, "VEHICLE_TYPE_");

@@ -6,20 +6,28 @@ import { askToSignIn, signOut, startSession } from "/assets/shared/session.js";
 
 // The pages in the menu, with the roles that use them.
 const PAGES = [
-  ["/", gettext("Desk"), ["operator", "reviewer", "researcher"]], ["/courier", gettext("Jobs on the phone"), ["courier"]],
-  ["/orders", gettext("Orders"), ["client"]], ["/me", gettext("My work and data"), ["courier", "client"]],
+  ["/", gettext("Desk"), ["operator", "reviewer", "researcher"]],
+  ["/courier", gettext("Jobs on the phone"), ["courier"]],
+  ["/orders", gettext("Orders"), ["client"]],
+  ["/me", gettext("My work and data"), ["courier", "client"]],
   ["/measures", gettext("Policy and measures"), ["representative", "operator", "researcher"]],
 ];
 
 /** Return the address of a page for the market that this page shows. */
-export const pageAddress = (path, market = marketInAddress()) => (market ? `${path}?${MARKET}=${encodeURIComponent(market)}` : path);
+export const pageAddress = (path, market = marketInAddress()) =>
+  market ? `${path}?${MARKET}=${encodeURIComponent(market)}` : path;
 
 /** Return the JSON at a path, or null if the viewer may not see it. Tries again while the server is busy. */
 export async function readIfAllowed(path) {
   for (;;) {
-    try { return await readResponse(await fetch(path)); }
-    catch (problem) { if ([401, 403].includes(problem.status)) return null; }
-    await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); });
+    try {
+      return await readResponse(await fetch(path));
+    } catch (problem) {
+      if ([401, 403].includes(problem.status)) return null;
+    }
+    await new Promise((resolve) => {
+      setTimeout(resolve, RETRY_MS);
+    });
   }
 }
 
@@ -32,44 +40,90 @@ function select(id, options, value, chosen) {
 
 function chooseTheme(theme) {
   if (theme) document.documentElement.dataset.theme = localStorage.theme = theme;
-  else { delete document.documentElement.dataset.theme; localStorage.removeItem("theme"); }
+  else {
+    delete document.documentElement.dataset.theme;
+    localStorage.removeItem("theme");
+  }
 }
 
 /** Add the state of the connection and the menu to the page's `header.bar`. A page without sign-in calls only this. */
 export function addMenu() {
-  const themes = [["", gettext("as the device")], ["light", gettext("light")], ["dark", gettext("dark")]];
-  document.querySelector("header.bar").append(el("div", { class: "bar-end" },
-    el("span", { id: "connection", role: "status" }), iconButton("menu", gettext("Menu"), null, { id: "open-menu", popovertarget: "menu" }),
-    el("div", { id: "menu", popover: true },
-      field(gettext("Language"), select("language", Object.entries(LANGUAGES), language, chooseLanguage)),
-      field(gettext("Theme"), select("theme", themes, document.documentElement.dataset.theme ?? "", chooseTheme)))));
+  const themes = [
+    ["", gettext("as the device")],
+    ["light", gettext("light")],
+    ["dark", gettext("dark")],
+  ];
+  document
+    .querySelector("header.bar")
+    .append(
+      el(
+        "div",
+        { class: "bar-end" },
+        el("span", { id: "connection", role: "status" }),
+        iconButton("menu", gettext("Menu"), null, { id: "open-menu", popovertarget: "menu" }),
+        el(
+          "div",
+          { id: "menu", popover: true },
+          field(gettext("Language"), select("language", Object.entries(LANGUAGES), language, chooseLanguage)),
+          field(gettext("Theme"), select("theme", themes, document.documentElement.dataset.theme ?? "", chooseTheme)),
+        ),
+      ),
+    );
 }
 
 /** Show a sentence and what the viewer can do, in place of the page's content. */
 export function showNoAccess(sentence, ...controls) {
   $("main").hidden = true;
   $("no-access")?.remove();
-  $("main").before(el("div", { id: "no-access", class: "empty", role: "status" }, icon("person"), el("p", {}, sentence), el("div", { class: "buttons" }, ...controls)));
+  $("main").before(
+    el(
+      "div",
+      { id: "no-access", class: "empty", role: "status" },
+      icon("person"),
+      el("p", {}, sentence),
+      el("div", { class: "buttons" }, ...controls),
+    ),
+  );
 }
 
-const linksFor = (viewer, attributes) => PAGES.filter(([path, , roles]) => path !== location.pathname && roles.some((role) => viewer.roles.includes(role)))
-  .map(([path, name]) => el("a", { href: pageAddress(path), ...attributes }, name));
+const linksFor = (viewer, attributes) =>
+  PAGES.filter(
+    ([path, , roles]) => path !== location.pathname && roles.some((role) => viewer.roles.includes(role)),
+  ).map(([path, name]) => el("a", { href: pageAddress(path), ...attributes }, name));
 
 function showViewer(viewer) {
-  if (!viewer.role) { $("open-menu").before(button(gettext("Sign in"), () => askToSignIn(), { id: "who" })); return; }
-  $("menu").prepend(el("p", { class: "quiet" }, gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: viewer.person_id })), ...linksFor(viewer));
+  if (!viewer.role) {
+    $("open-menu").before(button(gettext("Sign in"), () => askToSignIn(), { id: "who" }));
+    return;
+  }
+  $("menu").prepend(
+    el(
+      "p",
+      { class: "quiet" },
+      gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: viewer.person_id }),
+    ),
+    ...linksFor(viewer),
+  );
   $("menu").append(button(gettext("Sign out"), signOut, { id: "who" }));
 }
 
 /** Offer the markets if there are several. Return false if the viewer has none, or the address names another. */
 async function offerMarkets(viewer) {
-  const ids = await readIfAllowed("/live/markets"), named = marketInAddress();
+  const ids = await readIfAllowed("/live/markets"),
+    named = marketInAddress();
   if (!ids && viewer.role) {
-    showNoAccess(gettext("You are signed in, but your account is valid in no market of this server. Ask an operator to add your market to it."));
+    showNoAccess(
+      gettext(
+        "You are signed in, but your account is valid in no market of this server. Ask an operator to add your market to it.",
+      ),
+    );
     return false;
   }
   if (ids?.length && named && !ids.includes(named)) {
-    showNoAccess(gettext("There is no market '{name}'. Choose one:", { name: named }), ...ids.map((id) => el("a", { class: "button", href: pageAddress(location.pathname, id) }, id)));
+    showNoAccess(
+      gettext("There is no market '{name}'. Choose one:", { name: named }),
+      ...ids.map((id) => el("a", { class: "button", href: pageAddress(location.pathname, id) }, id)),
+    );
     return false;
   }
   if (!ids || ids.length < 2) return true;
@@ -77,7 +131,17 @@ async function offerMarkets(viewer) {
   address.searchParams.set(MARKET, named || ids[0]);
   history.replaceState(null, "", address);
   const open = (id) => location.assign(pageAddress(location.pathname, id));
-  $("menu").prepend(field(gettext("Market"), select("market", ids.map((id) => [id, id]), marketInAddress(), open)));
+  $("menu").prepend(
+    field(
+      gettext("Market"),
+      select(
+        "market",
+        ids.map((id) => [id, id]),
+        marketInAddress(),
+        open,
+      ),
+    ),
+  );
   return true;
 }
 
@@ -87,12 +151,21 @@ async function offerMarkets(viewer) {
  * ``isOpen()``: resolves to whether the page also works without them. When the viewer changes, the page loads again. */
 export async function startPage(roles, isOpen = () => false) {
   addMenu();
-  const viewer = await startSession(), role = roles.find((name) => viewer.roles.includes(name)) ?? "";
+  const viewer = await startSession(),
+    role = roles.find((name) => viewer.roles.includes(name)) ?? "";
   actAs(role);
   const [hasMarket, isAllowed] = await Promise.all([offerMarkets(viewer), role || isOpen()]);
   showViewer(viewer);
-  if (hasMarket && isAllowed) { $("main").hidden = false; return { ...viewer, role }; }
-  if (hasMarket && viewer.role) showNoAccess(gettext("This page is not for your role."), ...linksFor(viewer, { class: "button primary" }));
-  else if (hasMarket) showNoAccess(gettext("Open the link of your invitation, or sign in."), button(gettext("Sign in"), () => askToSignIn(), { class: "primary" }));
+  if (hasMarket && isAllowed) {
+    $("main").hidden = false;
+    return { ...viewer, role };
+  }
+  if (hasMarket && viewer.role)
+    showNoAccess(gettext("This page is not for your role."), ...linksFor(viewer, { class: "button primary" }));
+  else if (hasMarket)
+    showNoAccess(
+      gettext("Open the link of your invitation, or sign in."),
+      button(gettext("Sign in"), () => askToSignIn(), { class: "primary" }),
+    );
   return new Promise(() => {});
 }

@@ -4,20 +4,31 @@ const codeOf = (tag) => tag.split("-")[0].toLowerCase();
 
 async function translations(code) {
   if (code === "en") return null;
-  try { return new Map(Object.entries(await (await fetch(`/assets/messages.${code}.json`)).json())); }
-  catch { return null; } // the page then stays English
+  try {
+    return new Map(Object.entries(await (await fetch(`/assets/messages.${code}.json`)).json()));
+  } catch {
+    return null;
+  } // the page then stays English
 }
 
 // Some browsers report tags that Intl refuses, such as en-US@posix.
-const tags = navigator.languages.flatMap((tag) => { try { return Intl.getCanonicalLocales(tag); } catch { return []; } });
-const preferred = [localStorage.getItem("language") ?? "", ...tags].map(codeOf).find((code) => Object.hasOwn(LANGUAGES, code));
+const tags = navigator.languages.flatMap((tag) => {
+  try {
+    return Intl.getCanonicalLocales(tag);
+  } catch {
+    return [];
+  }
+});
+const preferred = [localStorage.getItem("language") ?? "", ...tags]
+  .map(codeOf)
+  .find((code) => Object.hasOwn(LANGUAGES, code));
 const wanted = preferred ?? "en";
 const messages = await translations(wanted);
 
 export const language = messages ? wanted : "en";
 
 /** The locale for Intl: with the browser's region for this language, if it has one. Undefined is the browser's own. */
-export const locale = preferred ? tags.find((tag) => codeOf(tag) === language) ?? language : undefined;
+export const locale = preferred ? (tags.find((tag) => codeOf(tag) === language) ?? language) : undefined;
 
 const filled = (text, values) => text.replace(/\{(\w+)\}/g, (all, name) => values[name] ?? all);
 
@@ -25,12 +36,18 @@ const filled = (text, values) => text.replace(/\{(\w+)\}/g, (all, name) => value
 export const gettext = (message, values = {}) => filled(messages?.get(message) ?? message, values);
 
 /** Translate a word that has several meanings. */
-export const pgettext = (context, message, values = {}) => filled(messages?.get(`${context}|${message}`) ?? message, values);
+export const pgettext = (context, message, values = {}) =>
+  filled(messages?.get(`${context}|${message}`) ?? message, values);
 
-const plurals = new Intl.PluralRules(language), counts = new Intl.NumberFormat(locale);
+const plurals = new Intl.PluralRules(language),
+  counts = new Intl.NumberFormat(locale);
 
 /** Translate a message in the singular or the plural. Its placeholder {count} is filled too. */
-export const ngettext = (one, many, count, values = {}) => filled((messages?.get(one) ?? [one, many])[plurals.select(count) === "one" ? 0 : 1], { count: counts.format(count), ...values });
+export const ngettext = (one, many, count, values = {}) =>
+  filled((messages?.get(one) ?? [one, many])[plurals.select(count) === "one" ? 0 : 1], {
+    count: counts.format(count),
+    ...values,
+  });
 
 /** Translate a name that the server sends, such as the kind of a pay line. An unknown one stays. */
 export const translatedName = (name) => messages?.get(`name|${name}`) ?? name;
@@ -39,11 +56,14 @@ export const translatedName = (name) => messages?.get(`name|${name}`) ?? name;
 function translatePage() {
   const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
-    const node = texts.currentNode, text = node.data.trim(), translated = messages.get(text.replace(/\s+/g, " "));
+    const node = texts.currentNode,
+      text = node.data.trim(),
+      translated = messages.get(text.replace(/\s+/g, " "));
     if (translated) node.data = node.data.replace(text, () => translated);
   }
   for (const name of ["aria-label", "placeholder"]) {
-    for (const element of document.querySelectorAll(`[${name}]`)) element.setAttribute(name, gettext(element.getAttribute(name)));
+    for (const element of document.querySelectorAll(`[${name}]`))
+      element.setAttribute(name, gettext(element.getAttribute(name)));
   }
   document.documentElement.lang = language;
 }

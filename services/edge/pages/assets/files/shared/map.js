@@ -9,7 +9,11 @@ const NEAR_ZOOM = 15.5;
 let library = null;
 
 export const collection = (features = []) => ({ type: "FeatureCollection", features });
-export const feature = (type, coordinates, properties = {}) => ({ type: "Feature", geometry: { type, coordinates }, properties });
+export const feature = (type, coordinates, properties = {}) => ({
+  type: "Feature",
+  geometry: { type, coordinates },
+  properties,
+});
 
 /** A Position as [longitude, latitude]. */
 export const coordinates = ({ longitude = 0, latitude = 0 }) => [longitude, latitude];
@@ -18,15 +22,41 @@ export const coordinates = ({ longitude = 0, latitude = 0 }) => [longitude, lati
 export const lineOf = ({ legs = [] }) => legs.flatMap(({ positions }) => positions);
 
 export class StreetMap {
-  #base; #pins = new Map(); #data = new Map(); #zones = collection(); #own = () => [];
+  #base;
+  #pins = new Map();
+  #data = new Map();
+  #zones = collection();
+  #own = () => [];
 
   /** Resolves to a map in an element, or to null if the browser cannot draw one. ``label``: for screen readers. */
   static async open(container, label) {
-    library ??= Promise.all([loaded("link", { rel: "stylesheet", href: "/assets/maplibre-gl.css" }), loaded("script", { src: "/assets/maplibre-gl.js" })]);
+    library ??= Promise.all([
+      loaded("link", { rel: "stylesheet", href: "/assets/maplibre-gl.css" }),
+      loaded("script", { src: "/assets/maplibre-gl.js" }),
+    ]);
     try {
-      const [base] = await Promise.all([fetch(inMarket("/live/map")).then(readResponse).catch(() => ({})), library]);
-      const locale = { "Map.Title": label, "NavigationControl.ZoomIn": gettext("Zoom in"), "NavigationControl.ZoomOut": gettext("Zoom out") };
-      const gl = new maplibregl.Map({ container, locale, style: { version: 8, sources: {}, layers: [] }, attributionControl: { compact: true }, fadeDuration: 0, dragRotate: false, touchPitch: false, center: [0, 20], zoom: 1 });
+      const [base] = await Promise.all([
+        fetch(inMarket("/live/map"))
+          .then(readResponse)
+          .catch(() => ({})),
+        library,
+      ]);
+      const locale = {
+        "Map.Title": label,
+        "NavigationControl.ZoomIn": gettext("Zoom in"),
+        "NavigationControl.ZoomOut": gettext("Zoom out"),
+      };
+      const gl = new maplibregl.Map({
+        container,
+        locale,
+        style: { version: 8, sources: {}, layers: [] },
+        attributionControl: { compact: true },
+        fadeDuration: 0,
+        dragRotate: false,
+        touchPitch: false,
+        center: [0, 20],
+        zoom: 1,
+      });
       await gl.once("load");
       return new StreetMap(gl, base);
     } catch (problem) {
@@ -45,7 +75,9 @@ export class StreetMap {
     drawLabels(gl);
     if (base.tiles) gl.addSource(STREETS, streetSource(base));
     for (const name of ["zones", "line"]) gl.addSource(name, { type: "geojson", data: collection() });
-    onThemeChange(() => { if (gl.getContainer().isConnected) this.paint(); });
+    onThemeChange(() => {
+      if (gl.getContainer().isConnected) this.paint();
+    });
     this.paint();
     this.showAll();
   }
@@ -53,20 +85,58 @@ export class StreetMap {
   /** Add the layers, or bring them up to date. ``own()``: returns the page's layers, which lie below the line if they are areas. */
   paint(own = this.#own) {
     this.#own = own;
-    const { gl } = this, hasStreets = Boolean(this.#base.tiles), streets = streetLayers(this.#base, colour("ground")), round = { "line-join": "round", "line-cap": "round" };
+    const { gl } = this,
+      hasStreets = Boolean(this.#base.tiles),
+      streets = streetLayers(this.#base, colour("ground")),
+      round = { "line-join": "round", "line-cap": "round" };
     const [areas, points] = [own().filter(({ type }) => type === "fill"), own().filter(({ type }) => type !== "fill")];
     const wanted = [
-      { id: "ground", type: "background", paint: { "background-color": colour(hasStreets || !this.#zones.features.length ? "map-ground" : "map-water") } },
+      {
+        id: "ground",
+        type: "background",
+        paint: { "background-color": colour(hasStreets || !this.#zones.features.length ? "map-ground" : "map-water") },
+      },
       // Without streets, the zones are the land.
-      { id: "land", type: "fill", source: "zones", paint: { "fill-color": colour("map-ground"), "fill-opacity": hasStreets ? 0 : 1 } },
-      ...streets.filter(({ type }) => type !== "symbol"), ...areas,
-      { id: "zones", type: "line", source: "zones", paint: { "line-color": colour("zone"), "line-width": hasStreets ? 1.5 : 1, ...(hasStreets && { "line-dasharray": [3, 2] }) } },
+      {
+        id: "land",
+        type: "fill",
+        source: "zones",
+        paint: { "fill-color": colour("map-ground"), "fill-opacity": hasStreets ? 0 : 1 },
+      },
+      ...streets.filter(({ type }) => type !== "symbol"),
+      ...areas,
+      {
+        id: "zones",
+        type: "line",
+        source: "zones",
+        paint: {
+          "line-color": colour("zone"),
+          "line-width": hasStreets ? 1.5 : 1,
+          ...(hasStreets && { "line-dasharray": [3, 2] }),
+        },
+      },
       ...streets.filter(({ type }) => type === "symbol"),
-      { id: "line-edge", type: "line", source: "line", layout: round, paint: { "line-color": colour("card"), "line-width": 8 } },
-      { id: "line", type: "line", source: "line", layout: round, paint: { "line-color": colour("accent"), "line-width": 4.5 } }, ...points,
+      {
+        id: "line-edge",
+        type: "line",
+        source: "line",
+        layout: round,
+        paint: { "line-color": colour("card"), "line-width": 8 },
+      },
+      {
+        id: "line",
+        type: "line",
+        source: "line",
+        layout: round,
+        paint: { "line-color": colour("accent"), "line-width": 4.5 },
+      },
+      ...points,
     ];
     for (const [place, layer] of wanted.entries()) {
-      if (!gl.getLayer(layer.id)) { gl.addLayer(layer, wanted.slice(place + 1).find(({ id }) => gl.getLayer(id))?.id); continue; }
+      if (!gl.getLayer(layer.id)) {
+        gl.addLayer(layer, wanted.slice(place + 1).find(({ id }) => gl.getLayer(id))?.id);
+        continue;
+      }
       for (const [name, value] of Object.entries(layer.paint ?? {})) gl.setPaintProperty(layer.id, name, value);
       for (const [name, value] of Object.entries(layer.layout ?? {})) gl.setLayoutProperty(layer.id, name, value);
     }
@@ -94,8 +164,11 @@ export class StreetMap {
 
   /** Return MapLibre's map, in the size that its element has now. */
   resized() {
-    const { gl } = this, { clientWidth, clientHeight } = gl.getContainer();
-    return clientWidth === gl.getCanvas().clientWidth && clientHeight === gl.getCanvas().clientHeight ? gl : gl.resize();
+    const { gl } = this,
+      { clientWidth, clientHeight } = gl.getContainer();
+    return clientWidth === gl.getCanvas().clientWidth && clientHeight === gl.getCanvas().clientHeight
+      ? gl
+      : gl.resize();
   }
 
   /** Draw a line through positions; none removes it. */
@@ -106,22 +179,32 @@ export class StreetMap {
   /** Show pins: [{id, position, text or icon, class, ...other attributes}]. ``class``: pickup, dropoff, stop or courier, and a tone. */
   setPins(pins) {
     const known = this.#pins;
-    this.#pins = new Map(pins.map(({ id, position, text = "", icon: name, class: looks = "", ...attributes }) => {
-      const marker = known.get(id) ?? new maplibregl.Marker({ element: el("div", {}, el("span", attributes)) }).setLngLat(coordinates(position)).addTo(this.gl);
-      const holder = marker.setLngLat(coordinates(position)).getElement();
-      for (const key of ["aria-label", "role"]) holder.removeAttribute(key); // the page says the same in words
-      holder.setAttribute("aria-hidden", "true");
-      Object.assign(holder.firstChild, { className: `pin ${looks}` }).replaceChildren(name ? icon(name) : text);
-      return [id, marker];
-    }));
+    this.#pins = new Map(
+      pins.map(({ id, position, text = "", icon: name, class: looks = "", ...attributes }) => {
+        const marker =
+          known.get(id) ??
+          new maplibregl.Marker({ element: el("div", {}, el("span", attributes)) })
+            .setLngLat(coordinates(position))
+            .addTo(this.gl);
+        const holder = marker.setLngLat(coordinates(position)).getElement();
+        for (const key of ["aria-label", "role"]) holder.removeAttribute(key); // the page says the same in words
+        holder.setAttribute("aria-hidden", "true");
+        Object.assign(holder.firstChild, { className: `pin ${looks}` }).replaceChildren(name ? icon(name) : text);
+        return [id, marker];
+      }),
+    );
     for (const [id, marker] of known) if (!this.#pins.has(id)) marker.remove();
   }
 
   /** Move the map so that it shows all positions. */
-  fit(positions, padding = 48) { this.#show(extentOf([positions.map(coordinates)]), padding); }
+  fit(positions, padding = 48) {
+    this.#show(extentOf([positions.map(coordinates)]), padding);
+  }
 
   /** Move the map so that it shows the zones, or else all streets. */
-  showAll() { this.#show(extentOf(this.#zones.features.flatMap(({ geometry }) => ringsOf(geometry))) ?? this.#base.bounds, 16); }
+  showAll() {
+    this.#show(extentOf(this.#zones.features.flatMap(({ geometry }) => ringsOf(geometry))) ?? this.#base.bounds, 16);
+  }
 
   #show(extent, padding) {
     if (extent) this.resized().fitBounds(extent, { padding, maxZoom: NEAR_ZOOM, duration: 0 });

@@ -11,17 +11,27 @@ export const sum = (amounts) => amounts.reduce((total, amount) => total + amount
 
 /** The currency of the market that the page shows, and its time in seconds since the Unix epoch. */
 export const market = {
-  currency: { code: "", digits: 0 }, ahead: 0,
-  get time() { return Date.now() / 1000 + this.ahead; },
-  set time(seconds) { this.ahead = seconds - Date.now() / 1000; },
+  currency: { code: "", digits: 0 },
+  ahead: 0,
+  get time() {
+    return Date.now() / 1000 + this.ahead;
+  },
+  set time(seconds) {
+    this.ahead = seconds - Date.now() / 1000;
+  },
 };
 
 /** Attributes of an input for an amount of money. */
-export const AMOUNT = { inputmode: "decimal", pattern: "\\d{0,9}([.,]\\d*)?", title: gettext("an amount such as 12.40") };
+export const AMOUNT = {
+  inputmode: "decimal",
+  pattern: "\\d{0,9}([.,]\\d*)?",
+  title: gettext("an amount such as 12.40"),
+};
 
 /** The market's minor units of an amount such as 12.40 or 12,40, as text. An empty text is 0. */
 export function minorUnitsOf(text) {
-  const { digits } = market.currency, [whole, part = ""] = text.trim().split(/[.,]/);
+  const { digits } = market.currency,
+    [whole, part = ""] = text.trim().split(/[.,]/);
   return String(BigInt((whole || "0") + part.padEnd(digits, "0").slice(0, digits)));
 }
 
@@ -30,7 +40,11 @@ const formats = new Map();
 function format({ code, digits }, short) {
   const key = `${code} ${digits} ${short}`;
   if (!formats.has(key)) {
-    const shown = { minimumFractionDigits: digits, maximumFractionDigits: digits, trailingZeroDisplay: short ? "stripIfInteger" : "auto" };
+    const shown = {
+      minimumFractionDigits: digits,
+      maximumFractionDigits: digits,
+      trailingZeroDisplay: short ? "stripIfInteger" : "auto",
+    };
     formats.set(key, new Intl.NumberFormat(locale, code ? { style: "currency", currency: code, ...shown } : shown));
   }
   return formats.get(key);
@@ -38,10 +52,14 @@ function format({ code, digits }, short) {
 
 /** An amount as text: 1240 in USD is $12.40. ``short``: without decimal places that are all zero. */
 export function money(amount, currency, short = false) {
-  const minor = minorUnits(amount), { digits } = currency;
-  const text = String(minor < 0n ? -minor : minor).padStart(digits + 1, "0"), point = text.length - digits;
+  const minor = minorUnits(amount),
+    { digits } = currency;
+  const text = String(minor < 0n ? -minor : minor).padStart(digits + 1, "0"),
+    point = text.length - digits;
   // Intl reads decimal text exactly, where a Number would lose the last digits of a large amount.
-  return format(currency, short).format(`${minor < 0n ? "-" : ""}${text.slice(0, point)}${digits ? `.${text.slice(point)}` : ""}`);
+  return format(currency, short).format(
+    `${minor < 0n ? "-" : ""}${text.slice(0, point)}${digits ? `.${text.slice(point)}` : ""}`,
+  );
 }
 
 /** A Money message as text. */

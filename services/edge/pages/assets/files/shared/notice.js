@@ -12,30 +12,52 @@ const part = (title, sentences) => (sentences ? [el("h3", {}, title), list(sente
 const english = (text) => el("span", { lang: "en" }, text);
 
 function showChange({ effectiveTime }, { newSentences, endingSentences, differences = [] }) {
-  const rows = differences.map((row) => [el("div", { lang: "en" }, row.parameter, el("div", { class: "quiet" }, row.meaning ?? "")),
-    ...[row.before, row.after].map((value) => (value ? english(value) : gettext("not set")))]);
+  const rows = differences.map((row) => [
+    el("div", { lang: "en" }, row.parameter, el("div", { class: "quiet" }, row.meaning ?? "")),
+    ...[row.before, row.after].map((value) => (value ? english(value) : gettext("not set"))),
+  ]);
   const all = table(gettext("What changes"), [gettext("parameter"), gettext("in force"), gettext("new")], rows);
-  $("change").replaceChildren(el("h2", { id: "change-title" }, gettext("The rules change on {time}", { time: exactTime(epoch(effectiveTime)) })),
-    ...part(gettext("From then on"), newSentences), ...part(gettext("Only until then"), endingSentences),
-    rows.length ? el("details", { open: !newSentences && !endingSentences }, el("summary", {}, gettext("All parameters that change")), all) : el("p", {}, gettext("Nothing changes.")));
+  $("change").replaceChildren(
+    el("h2", { id: "change-title" }, gettext("The rules change on {time}", { time: exactTime(epoch(effectiveTime)) })),
+    ...part(gettext("From then on"), newSentences),
+    ...part(gettext("Only until then"), endingSentences),
+    rows.length
+      ? el(
+          "details",
+          { open: !newSentences && !endingSentences },
+          el("summary", {}, gettext("All parameters that change")),
+          all,
+        )
+      : el("p", {}, gettext("Nothing changes.")),
+  );
 }
 
 /** Fill the page's sections `change` and `notice`, and keep them current. ``more``: elements for the end of the notice. */
 export function followPolicy(...more) {
   let shown = "";
   const load = async () => {
-    const response = await ask("OversightService/GetPolicy"), { policy, shortNotice, announced, announcedChange = {} } = response;
+    const response = await ask("OversightService/GetPolicy"),
+      { policy, shortNotice, announced, announcedChange = {} } = response;
     if (JSON.stringify(response) === shown) return; // keep what the reader has opened or selected
     shown = JSON.stringify(response);
     useTimeZone(policy.timeZone || "UTC");
-    $("notice").replaceChildren(el("h2", { id: "notice-title" }, gettext("The rules for couriers, in short")), list(shortNotice),
-      el("p", { class: "quiet" }, gettext("“{name}”, version {version}, is in force.", policy)), ...more);
+    $("notice").replaceChildren(
+      el("h2", { id: "notice-title" }, gettext("The rules for couriers, in short")),
+      list(shortNotice),
+      el("p", { class: "quiet" }, gettext("“{name}”, version {version}, is in force.", policy)),
+      ...more,
+    );
     if (announced) showChange(announced, announcedChange);
     $("change").hidden = !announced;
   };
-  const attempt = () => load().catch((problem) => {
-    if (!shown) $("notice").replaceChildren(el("p", { class: "error", id: "notice-title" }, problem.message));
-  }).finally(() => { $("notice").hidden = false; });
+  const attempt = () =>
+    load()
+      .catch((problem) => {
+        if (!shown) $("notice").replaceChildren(el("p", { class: "error", id: "notice-title" }, problem.message));
+      })
+      .finally(() => {
+        $("notice").hidden = false;
+      });
   attempt();
   setInterval(attempt, EVERY_MS);
 }

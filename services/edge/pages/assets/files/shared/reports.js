@@ -10,7 +10,8 @@ const ERRORS = {
 
 /** Create a form with ``fields`` and a button, which saves the document of ``request()``. */
 export function reportForm(label, request, ...fields) {
-  const error = errorLine(), status = el("span", { class: "quiet", role: "status" });
+  const error = errorLine(),
+    status = el("span", { class: "quiet", role: "status" });
   const download = async () => {
     status.textContent = gettext("Preparing the document. This can take a few minutes.");
     try {
@@ -22,6 +23,11 @@ export function reportForm(label, request, ...fields) {
       throw new Error(ERRORS[problem.code] ?? problem.message);
     }
   };
-  return el("form", { onsubmit: attempting(error, download) }, ...fields,
-    el("div", { class: "buttons" }, el("button", { type: "submit" }, icon("download"), label), status), error);
+  return el(
+    "form",
+    { onsubmit: attempting(error, download) },
+    ...fields,
+    el("div", { class: "buttons" }, el("button", { type: "submit" }, icon("download"), label), status),
+    error,
+  );
 }

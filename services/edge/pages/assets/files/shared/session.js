@@ -12,9 +12,10 @@ const isViewer = (found) => found.role === viewer.role && found.person_id === vi
 /** The id of the signed-in person; empty for an anonymous viewer. */
 export const viewerId = () => viewer.person_id;
 
-const whySignedOut = (found) => (found.signed_out
-  ? gettext("Your session on this device was ended. Sign in again, or ask an operator for a new invitation.")
-  : gettext("You are signed out: your token has expired, or you signed out in another tab."));
+const whySignedOut = (found) =>
+  found.signed_out
+    ? gettext("Your session on this device was ended. Sign in again, or ask an operator for a new invitation.")
+    : gettext("You are signed out: your token has expired, or you signed out in another tab.");
 
 /** Load the page again, without anything that the previous viewer saw or typed. The sign-in dialog then shows the notice. */
 function startAgain(notice) {
@@ -28,7 +29,7 @@ let lastTurn = Promise.resolve();
 /** Change the session one step at a time: a refresh token may work only once, and a renewal must not undo a sign-out. */
 function inTurn(work) {
   if (navigator.locks) return navigator.locks.request("session", work);
-  return lastTurn = lastTurn.then(work, work); // without HTTPS, tabs share no locks
+  return (lastTurn = lastTurn.then(work, work)); // without HTTPS, tabs share no locks
 }
 
 /** Return the viewer. A provider's token that ends soon is renewed first. Throws if the viewer is not known now. */
@@ -36,7 +37,8 @@ function currentViewer() {
   const read = async () => readResponse(await fetch("/session"));
   const renewed = async () => {
     const found = await read();
-    if (!found.sign_in_url || found.signed_out || (found.role && (found.expires_in_s ?? Infinity) > RENEW_S)) return found;
+    if (!found.sign_in_url || found.signed_out || (found.role && (found.expires_in_s ?? Infinity) > RENEW_S))
+      return found;
     if ((await fetch("/session/renew", { method: "POST" })).ok) return read();
     if (viewer.role && !found.role) throw new Error("the provider does not respond");
     return found;
@@ -44,11 +46,15 @@ function currentViewer() {
   return inTurn(renewed);
 }
 
-let checking = null, timer;
+let checking = null,
+  timer;
 
 function checkLater() {
   clearTimeout(timer);
-  timer = setTimeout(checkViewer, Math.max(RETRY_MS, Math.min(CHECK_MS, (viewer.expires_in_s ?? Infinity) * 1000 / 3)));
+  timer = setTimeout(
+    checkViewer,
+    Math.max(RETRY_MS, Math.min(CHECK_MS, ((viewer.expires_in_s ?? Infinity) * 1000) / 3)),
+  );
 }
 
 /** Start again if the server no longer accepts the viewer. Resolves to true if the viewer has a new token. */
@@ -56,7 +62,11 @@ function checkViewer() {
   const check = async () => {
     if (!viewer.role) return false;
     let found;
-    try { found = await currentViewer(); } catch { return false; } // the next check tries again
+    try {
+      found = await currentViewer();
+    } catch {
+      return false;
+    } // the next check tries again
     if (!isViewer(found)) {
       if (!found.role) viewer = found; // only the first check learns why, so no other may follow
       startAgain(found.role ? "" : whySignedOut(found));
@@ -67,7 +77,10 @@ function checkViewer() {
     if (isNew) reopenFeeds();
     return isNew;
   };
-  return checking ??= check().finally(() => { checking = null; checkLater(); });
+  return (checking ??= check().finally(() => {
+    checking = null;
+    checkLater();
+  }));
 }
 
 export async function signOut() {
@@ -81,17 +94,44 @@ const signIn = async (token) => readResponse(await fetch("/session", { method: "
 
 /** Open the dialog that signs somebody in. ``notice``: why it is necessary. */
 export function askToSignIn(notice = "") {
-  const token = el("input", { name: "token", autocomplete: "off", spellcheck: "false", required: true, autofocus: true }), problem = errorLine();
+  const token = el("input", {
+      name: "token",
+      autocomplete: "off",
+      spellcheck: "false",
+      required: true,
+      autofocus: true,
+    }),
+    problem = errorLine();
   const onsubmit = attempting(problem, async () => {
-    if (viewer.sign_in_url) { location.assign(`${viewer.sign_in_url}?next=${encodeURIComponent(location.pathname + location.search + location.hash)}`); return; }
+    if (viewer.sign_in_url) {
+      location.assign(
+        `${viewer.sign_in_url}?next=${encodeURIComponent(location.pathname + location.search + location.hash)}`,
+      );
+      return;
+    }
     await signIn(token.value.split("#code=").at(-1));
     startAgain("");
   });
-  const how = viewer.sign_in_url ? el("p", {}, gettext("You sign in on your organisation's page, and then return here."))
-    : field(gettext("Invitation link or token"), token, gettext("An operator can invite you. On the server, the command gig invite prints a link."));
+  const how = viewer.sign_in_url
+    ? el("p", {}, gettext("You sign in on your organisation's page, and then return here."))
+    : field(
+        gettext("Invitation link or token"),
+        token,
+        gettext("An operator can invite you. On the server, the command gig invite prints a link."),
+      );
   problem.textContent = notice;
   $("sign-in")?.close();
-  openDialog(gettext("Sign in"), el("form", { onsubmit }, problem, how, el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Sign in")))), "narrow").id = "sign-in";
+  openDialog(
+    gettext("Sign in"),
+    el(
+      "form",
+      { onsubmit },
+      problem,
+      how,
+      el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Sign in"))),
+    ),
+    "narrow",
+  ).id = "sign-in";
 }
 
 /** Return the token or one-time code after # in the address, and remove it from there. */
@@ -103,18 +143,31 @@ function secretInAddress() {
 
 /** Return the viewer, and keep the session alive. A token or a one-time code after # in the address signs in at once. */
 export async function startSession() {
-  let notice = sessionStorage.getItem("notice") ?? "", found = null;
+  let notice = sessionStorage.getItem("notice") ?? "",
+    found = null;
   const secret = secretInAddress();
   sessionStorage.removeItem("notice");
-  addEventListener("hashchange", () => { if (/^#(token|code)=/.test(location.hash)) startAgain(""); });
+  addEventListener("hashchange", () => {
+    if (/^#(token|code)=/.test(location.hash)) startAgain("");
+  });
   onRefusal(checkViewer);
-  if (secret) found = await signIn(secret).catch((problem) => { notice = problem.message; });
+  if (secret)
+    found = await signIn(secret).catch((problem) => {
+      notice = problem.message;
+    });
   while (!found) {
-    try { found = await currentViewer(); } catch { await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); }); }
+    try {
+      found = await currentViewer();
+    } catch {
+      await new Promise((resolve) => {
+        setTimeout(resolve, RETRY_MS);
+      });
+    }
   }
   viewer = found;
   checkLater();
-  if (notice && viewer.role) toast(notice); // people open the link of their invitation again, which works only once
+  if (notice && viewer.role)
+    toast(notice); // people open the link of their invitation again, which works only once
   else if (notice || found.signed_out) askToSignIn(notice || whySignedOut(found));
   return viewer;
 }

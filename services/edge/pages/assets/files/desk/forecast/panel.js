@@ -6,27 +6,51 @@ import { $, onThemeChange } from "/assets/shared/elements.js";
 import { number, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext, locale } from "/assets/shared/language.js";
 
-const RELOAD_MS = 60_000, WEEK_S = 7 * 86_400;
+const RELOAD_MS = 60_000,
+  WEEK_S = 7 * 86_400;
 // When to load the forecast again, by performance.now().
 let againMs = 0;
 
 function summary({ market: whole, startTimes, serviceLevelPercent: percent, maxWait, history: known }) {
-  const jobs = Math.round(whole.jobs.reduce((a, b) => a + b, 0)), most = Math.max(...whole.couriers);
-  const values = { jobs: number(jobs), couriers: number(most), time: when(startTimes[whole.couriers.indexOf(most)]), percent, wait: span(seconds(maxWait)) };
-  return [gettext("Expected jobs: {jobs}. Most couriers needed: {couriers}, at {time}, so that {percent} % of jobs get a courier within {wait}.", values),
-    seconds(known) < WEEK_S ? gettext("The history is shorter than a week, so the forecast is rough.") : ""].join(" ");
+  const jobs = Math.round(whole.jobs.reduce((a, b) => a + b, 0)),
+    most = Math.max(...whole.couriers);
+  const values = {
+    jobs: number(jobs),
+    couriers: number(most),
+    time: when(startTimes[whole.couriers.indexOf(most)]),
+    percent,
+    wait: span(seconds(maxWait)),
+  };
+  return [
+    gettext(
+      "Expected jobs: {jobs}. Most couriers needed: {couriers}, at {time}, so that {percent} % of jobs get a courier within {wait}.",
+      values,
+    ),
+    seconds(known) < WEEK_S ? gettext("The history is shorter than a week, so the forecast is rough.") : "",
+  ].join(" ");
 }
 
 /** Load and draw the forecast, at most once a minute. */
 export async function showForecast({ time_zone: timeZone }) {
   if (performance.now() < againMs) return;
   againMs = performance.now() + RELOAD_MS;
-  let week = {}, text = gettext("The market has had no recent jobs, so it expects none.");
-  try { week = await ask("OversightService/GetForecast"); } catch (problem) { text = problem.message; }
+  let week = {},
+    text = gettext("The market has had no recent jobs, so it expects none.");
+  try {
+    week = await ask("OversightService/GetForecast");
+  } catch (problem) {
+    text = problem.message;
+  }
   if (week.historyJobs) text = summary(week);
   $("forecast").hidden = false;
   $("forecast-text").textContent = text;
-  charts.figure("forecast-chart", week.historyJobs ? forecastFigure(week, week.market, timeZone, gettext, locale) : { data: [] }, text);
+  charts.figure(
+    "forecast-chart",
+    week.historyJobs ? forecastFigure(week, week.market, timeZone, gettext, locale) : { data: [] },
+    text,
+  );
 }
 
-onThemeChange(() => { againMs = 0; });
+onThemeChange(() => {
+  againMs = 0;
+});

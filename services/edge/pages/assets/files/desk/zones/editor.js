@@ -11,48 +11,87 @@ import { viewerId } from "/assets/shared/session.js";
 
 const FIELDS = ["name", "rule", "class", "multiplier", "vehicles"];
 const draft = new ZoneDraft();
-let drawing = null, previous = "0";
+let drawing = null,
+  previous = "0";
 
-const say = (text, problem = false) => { $("zones-error").textContent = problem ? text : ""; $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, capital(line)))); };
+const say = (text, problem = false) => {
+  $("zones-error").textContent = problem ? text : "";
+  $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, capital(line))));
+};
 
 /** Show the draft in the fields and on the map. */
 function show() {
-  const { features, selected, current, rings } = draft, properties = current?.properties ?? {};
-  $("zone").replaceChildren(...features.map((feature, index) => el("option", { value: index }, feature.properties?.name ?? `feature ${index}`)));
+  const { features, selected, current, rings } = draft,
+    properties = current?.properties ?? {};
+  $("zone").replaceChildren(
+    ...features.map((feature, index) => el("option", { value: index }, feature.properties?.name ?? `feature ${index}`)),
+  );
   $("zone").value = selected;
   $("zone-fields").hidden = $("zone").parentElement.hidden = $("zone-remove").hidden = $("zone-open").hidden = !current;
   for (const field of FIELDS) $(`zone-${field}`).value = properties[field] ?? (field === "rule" ? "service_area" : "");
   $("zone-multiplier").parentElement.hidden = properties.rule !== "surge_override";
   $("zone-vehicles").parentElement.hidden = properties.rule !== "no_entry";
   $("zone-corners").disabled = rings.length !== 1;
-  $("zone-corners").value = rings.length === 1 ? rings[0].slice(0, -1).map(([lng, lat]) => `${lat}, ${lng}`).join("\n") : gettext("This zone has several outlines. Change them on the map.");
+  $("zone-corners").value =
+    rings.length === 1
+      ? rings[0]
+          .slice(0, -1)
+          .map(([lng, lat]) => `${lat}, ${lng}`)
+          .join("\n")
+      : gettext("This zone has several outlines. Change them on the map.");
   $("zones-publish").disabled = true;
   drawing?.draw();
 }
 
 function readFields() {
   const value = (field) => $(`zone-${field}`).value.trim();
-  const rule = value("rule"), multiplier = rule === "surge_override" ? Number(value("multiplier") || 1) : "";
+  const rule = value("rule"),
+    multiplier = rule === "surge_override" ? Number(value("multiplier") || 1) : "";
   const vehicles = rule === "no_entry" && value("vehicles") ? value("vehicles").split(/[\s,]+/) : "";
   draft.describe({ name: value("name"), rule, class: value("class"), multiplier, vehicles });
   show();
 }
 
 function readCorners() {
-  const points = $("zone-corners").value.trim().split("\n").map((line) => line.split(/[\s,;]+/).map(Number).slice(0, 2).reverse());
+  const points = $("zone-corners")
+    .value.trim()
+    .split("\n")
+    .map((line) =>
+      line
+        .split(/[\s,;]+/)
+        .map(Number)
+        .slice(0, 2)
+        .reverse(),
+    );
   const wrong = points.findIndex((point) => point.length < 2 || !point.every(Number.isFinite));
-  if (wrong >= 0) say(gettext("Line {number} of the corners must have a latitude and a longitude, such as 48.85, 2.35", { number: wrong + 1 }), true);
+  if (wrong >= 0)
+    say(
+      gettext("Line {number} of the corners must have a latitude and a longitude, such as 48.85, 2.35", {
+        number: wrong + 1,
+      }),
+      true,
+    );
   else if (points.length < 3) say(gettext("A zone needs at least three corners"), true);
-  else { say([]); draft.outline(points); show(); }
+  else {
+    say([]);
+    draft.outline(points);
+    show();
+  }
 }
 
 async function load(version) {
   let found = await ask("OversightService/GetZones", { version });
-  const inForce = version === "0" ? found.version ?? "0" : draft.version;
+  const inForce = version === "0" ? (found.version ?? "0") : draft.version;
   // Only a request that names a version returns the one before it.
   if (version === "0" && inForce !== "0") found = await ask("OversightService/GetZones", { version: inForce });
-  const loaded = version === "0" ? inForce : version, current = gettext("Version {number} is in force.", { number: inForce });
-  $("zones-version").textContent = inForce === "0" ? gettext("No zones have been published on this market yet.") : loaded === inForce ? current : [gettext("You are editing version {number}.", { number: loaded }), current].join(" ");
+  const loaded = version === "0" ? inForce : version,
+    current = gettext("Version {number} is in force.", { number: inForce });
+  $("zones-version").textContent =
+    inForce === "0"
+      ? gettext("No zones have been published on this market yet.")
+      : loaded === inForce
+        ? current
+        : [gettext("You are editing version {number}.", { number: loaded }), current].join(" ");
   previous = found.previousVersion ?? "0";
   draft.load(found.geojson ?? "", inForce);
   $("zones-previous").disabled = previous === "0";
@@ -62,13 +101,36 @@ async function load(version) {
 /** Send the zones: only to check them, or to publish them. */
 async function send(validateOnly) {
   const geojson = draft.features.length ? JSON.stringify(draft.collection) : "";
-  const { repairs = [], changes = [], version } = await ask("OversightService/SetZones", { requestId: requestId(), operatorId: viewerId(), geojson, validateOnly, basedOn: validateOnly ? "0" : draft.version });
-  if (validateOnly) say([...repairs.map((repair) => gettext("Repaired: {repair}", { repair })), ...(changes.length ? changes : [gettext("These zones equal those in force.")])]);
-  else { await load("0"); say(gettext("Published as version {number}.", { number: version })); }
+  const {
+    repairs = [],
+    changes = [],
+    version,
+  } = await ask("OversightService/SetZones", {
+    requestId: requestId(),
+    operatorId: viewerId(),
+    geojson,
+    validateOnly,
+    basedOn: validateOnly ? "0" : draft.version,
+  });
+  if (validateOnly)
+    say([
+      ...repairs.map((repair) => gettext("Repaired: {repair}", { repair })),
+      ...(changes.length ? changes : [gettext("These zones equal those in force.")]),
+    ]);
+  else {
+    await load("0");
+    say(gettext("Published as version {number}.", { number: version }));
+  }
   $("zones-publish").disabled = !validateOnly || !changes.length;
 }
 
-const attempt = (work) => async () => { try { await work(); } catch (problem) { say(problem.message, true); } };
+const attempt = (work) => async () => {
+  try {
+    await work();
+  } catch (problem) {
+    say(problem.message, true);
+  }
+};
 
 async function open() {
   if (!draft.features.length) await load("0");
@@ -85,14 +147,39 @@ export function editZones(isEditing) {
 }
 
 $("zone-open").addEventListener("click", () => choose({ kind: "zone", id: draft.current.properties.name }));
-$("zone").addEventListener("change", () => { draft.selected = Number($("zone").value); show(); });
-$("zone-fields").addEventListener("change", (event) => { if (event.target === $("zone-corners")) readCorners(); else readFields(); });
-$("zone-add").addEventListener("click", () => {
-  const bounds = map.gl?.getBounds();
-  draft.add(bounds ? { west: bounds.getWest(), south: bounds.getSouth(), east: bounds.getEast(), north: bounds.getNorth() } : { west: 0, south: 0, east: 1, north: 1 });
+$("zone").addEventListener("change", () => {
+  draft.selected = Number($("zone").value);
   show();
 });
-$("zone-remove").addEventListener("click", () => { draft.remove(); show(); });
-$("zones-previous").addEventListener("click", attempt(async () => { await load(previous); say(gettext("This is an earlier version. Check it to see what would change.")); }));
-$("zones-check").addEventListener("click", attempt(() => send(true)));
-$("zones-publish").addEventListener("click", attempt(() => send(false)));
+$("zone-fields").addEventListener("change", (event) => {
+  if (event.target === $("zone-corners")) readCorners();
+  else readFields();
+});
+$("zone-add").addEventListener("click", () => {
+  const bounds = map.gl?.getBounds();
+  draft.add(
+    bounds
+      ? { west: bounds.getWest(), south: bounds.getSouth(), east: bounds.getEast(), north: bounds.getNorth() }
+      : { west: 0, south: 0, east: 1, north: 1 },
+  );
+  show();
+});
+$("zone-remove").addEventListener("click", () => {
+  draft.remove();
+  show();
+});
+$("zones-previous").addEventListener(
+  "click",
+  attempt(async () => {
+    await load(previous);
+    say(gettext("This is an earlier version. Check it to see what would change."));
+  }),
+);
+$("zones-check").addEventListener(
+  "click",
+  attempt(() => send(true)),
+);
+$("zones-publish").addEventListener(
+  "click",
+  attempt(() => send(false)),
+);
