@@ -1,9 +1,9 @@
 // Order a ride, watch it, cancel it, and read an error, over any transport of Connect.
 import { Code, ConnectError, createClient } from "@connectrpc/connect";
-import { BadRequestSchema } from "./gen/google/rpc/error_details_pb.js";
 import { JobState } from "./gen/gig/v1/job_pb.js";
 import { JobService } from "./gen/gig/v1/job_service_pb.js";
 import { JobKind } from "./gen/gig/v1/types_pb.js";
+import { BadRequestSchema } from "./gen/google/rpc/error_details_pb.js";
 
 export const signedIn = (token) => (next) => (request) => {
   request.header.set("authorization", `Bearer ${token}`);

@@ -269,7 +269,7 @@ function draw() {
   const wrongCodes = outbox.entries.filter(({ hasWrongCode }) => hasWrongCode).map(({ key }) => key);
   announce(
     [
-      question && question.id,
+      question?.id,
       ...toConfirm.map(({ jobId }) => jobId),
       ...reservationOffers.map(({ offerId }) => offerId),
       ...wrongCodes,

@@ -76,7 +76,8 @@ for (const name of ["click", "keydown"])
   addEventListener(
     name,
     () => {
-      (audio ??= new AudioContext()).resume();
+      audio ??= new AudioContext();
+      audio.resume();
     },
     { capture: true },
   );

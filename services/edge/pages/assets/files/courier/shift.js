@@ -1,7 +1,7 @@
 // The courier's work as the page shows it: the server's last state, the reports that wait on top of it, and notices.
 // GetCourier is the one source of that state. The stream says when to call it again, and brings the notices.
 import * as outbox from "/assets/courier/outbox.js";
-import { RETRY_MS, ask, loadMarket, marketInAddress, showConnection, stream } from "/assets/shared/calls.js";
+import { ask, loadMarket, marketInAddress, RETRY_MS, showConnection, stream } from "/assets/shared/calls.js";
 import { epoch, localDate, seconds, useTimeZone } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
@@ -248,7 +248,11 @@ export function sync() {
       }
     changed();
   };
-  return (next ??= running = running.then(turn, turn));
+  if (!next) {
+    running = running.then(turn, turn);
+    next = running;
+  }
+  return next;
 }
 
 /** Keep a report, show its effect at once, and send it when possible. Arguments as for outbox.add. */

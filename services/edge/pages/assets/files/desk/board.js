@@ -1,5 +1,5 @@
 // The board: jobs by state and couriers online, as OperationsService/WatchBoard streams them.
-import { RETRY_MS, ask, stream } from "/assets/shared/calls.js";
+import { ask, RETRY_MS, stream } from "/assets/shared/calls.js";
 import { button, el } from "/assets/shared/elements.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";

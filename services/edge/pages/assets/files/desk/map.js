@@ -8,7 +8,7 @@ import { ask, inMarket, readResponse } from "/assets/shared/calls.js";
 import { $, colour, el } from "/assets/shared/elements.js";
 import { jobState, placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { StreetMap, collection, coordinates, feature, lineOf } from "/assets/shared/map.js";
+import { collection, coordinates, feature, lineOf, StreetMap } from "/assets/shared/map.js";
 
 // A market with more jobs in progress, or more couriers, than this has dots for them.
 const MOST_PINS = 60;

@@ -1,6 +1,6 @@
 // The panels about couriers, clients, accounts and zones.
 import { LIMITS } from "/assets/desk/action_fields.js";
-import { WITHOUT_COURIER, actionButtons } from "/assets/desk/actions.js";
+import { actionButtons, WITHOUT_COURIER } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
 import { board, courierState, learnNames, nameOf, numberOf } from "/assets/desk/board.js";
 import { stopItems, stopList } from "/assets/desk/courier_list.js";

@@ -1,7 +1,7 @@
 // The page of the couriers' representatives: the policy, documents and measures of the whole market. It shows no single people.
 import { ask, loadMarket } from "/assets/shared/calls.js";
 import { $, choice, el, field, table } from "/assets/shared/elements.js";
-import { FAMILY_NAMES, epoch, exactTime, measured, words } from "/assets/shared/formats.js";
+import { epoch, exactTime, FAMILY_NAMES, measured, words } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";

@@ -1,5 +1,5 @@
 // The desk's tab "Month": what clients owe and what couriers are owed.
-import { CLIENT, amountText, cellsOf, columnsOf, framed, headsOf, monthName, nameOf } from "/assets/month/amounts.js";
+import { amountText, CLIENT, cellsOf, columnsOf, framed, headsOf, monthName, nameOf } from "/assets/month/amounts.js";
 import { openPeriod } from "/assets/month/period.js";
 import { download, settle, wholeList } from "/assets/month/requests.js";
 import { loadMarket } from "/assets/shared/calls.js";

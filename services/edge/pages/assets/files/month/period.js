@@ -1,7 +1,7 @@
 // A dialog with one person's period: its jobs, and a form for a payment or a write-off.
 import {
-  CLIENT,
   amountText,
+  CLIENT,
   cellsOf,
   columnsOf,
   framed,

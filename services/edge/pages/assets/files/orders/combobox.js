@@ -61,7 +61,8 @@ export function combobox(label, input, search, chosen) {
   function suggest(delayMs) {
     clearTimeout(timer);
     searching?.abort();
-    const { signal } = (searching = new AbortController());
+    searching = new AbortController();
+    const { signal } = searching;
     timer = setTimeout(async () => {
       const found = await search(input.value.trim(), signal).catch((problem) => problem.message);
       if (!signal.aborted) show(found);

@@ -3,8 +3,8 @@ import {
   AddressField,
   ClientField,
   DELIVERY,
-  PHONE,
   kindChoice,
+  PHONE,
   sentenceOf,
   violationsOf,
 } from "/assets/orders/fields.js";
@@ -33,7 +33,7 @@ import {
   typedTime,
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { StreetMap, lineOf } from "/assets/shared/map.js";
+import { lineOf, StreetMap } from "/assets/shared/map.js";
 import { AMOUNT, market, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
 
 const MOST_STOPS = 8,
@@ -163,6 +163,10 @@ class OrderForm {
     const folded = (summary, ...content) =>
       el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, ...content));
     this.pickup.element.append(this.rememberLine);
+    this.goods = fields(
+      [gettext("Cash to collect"), inputs.collectMinorUnits],
+      [gettext("Proof of delivery"), inputs.proof],
+    );
     const form = el(
       "form",
       { class: "order", novalidate: true, onsubmit: attempting(this.error, () => this.#place()) },
@@ -184,10 +188,7 @@ class OrderForm {
         folded(
           gettext("Reference, cash and proof"),
           fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
-          (this.goods = fields(
-            [gettext("Cash to collect"), inputs.collectMinorUnits],
-            [gettext("Proof of delivery"), inputs.proof],
-          )),
+          this.goods,
         ),
       ),
       el("div", { class: "where" }, this.canvas, this.hint),

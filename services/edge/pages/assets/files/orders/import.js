@@ -199,8 +199,9 @@ class Import {
   /** Preview the file. ``savePickup``: store the usual pickup first. */
   async #check(savePickup = false) {
     this.#checking?.abort();
-    const { signal } = (this.#checking = new AbortController()),
-      { profile } = this.client;
+    this.#checking = new AbortController();
+    const { signal } = this.#checking;
+    const { profile } = this.client;
     this.error.textContent = this.#content && !profile ? gettext("Choose a client from the list.") : "";
     this.submit.disabled = true;
     try {

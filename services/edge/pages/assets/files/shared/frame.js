@@ -1,7 +1,7 @@
 // What surrounds each page: the end of its bar with the menu, the viewer's sign-in, and the choice of a market.
-import { MARKET, RETRY_MS, actAs, marketInAddress, readResponse } from "/assets/shared/calls.js";
+import { actAs, MARKET, marketInAddress, RETRY_MS, readResponse } from "/assets/shared/calls.js";
 import { $, button, choice, el, field, icon, iconButton } from "/assets/shared/elements.js";
-import { LANGUAGES, chooseLanguage, gettext, language, translatedName } from "/assets/shared/language.js";
+import { chooseLanguage, gettext, LANGUAGES, language, translatedName } from "/assets/shared/language.js";
 import { askToSignIn, signOut, startSession } from "/assets/shared/session.js";
 
 // The pages in the menu, with the roles that use them.

@@ -3,7 +3,7 @@ import { inMarket, readResponse } from "/assets/shared/calls.js";
 import { colour, el, icon, loaded, onThemeChange } from "/assets/shared/elements.js";
 import { extentOf, ringsOf } from "/assets/shared/extent.js";
 import { gettext } from "/assets/shared/language.js";
-import { STREETS, drawLabels, streetLayers, streetSource } from "/assets/shared/streets.js";
+import { drawLabels, STREETS, streetLayers, streetSource } from "/assets/shared/streets.js";
 
 const NEAR_ZOOM = 15.5;
 let library = null;

@@ -1,5 +1,5 @@
 // Sign the viewer in and out, with a token or at an identity provider, and keep the session alive.
-import { RETRY_MS, onRefusal, readResponse, reopenFeeds } from "/assets/shared/calls.js";
+import { onRefusal, RETRY_MS, readResponse, reopenFeeds } from "/assets/shared/calls.js";
 import { $, attempting, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
@@ -29,7 +29,8 @@ let lastTurn = Promise.resolve();
 /** Change the session one step at a time: a refresh token may work only once, and a renewal must not undo a sign-out. */
 function inTurn(work) {
   if (navigator.locks) return navigator.locks.request("session", work);
-  return (lastTurn = lastTurn.then(work, work)); // without HTTPS, tabs share no locks
+  lastTurn = lastTurn.then(work, work); // without HTTPS, tabs share no locks
+  return lastTurn;
 }
 
 /** Return the viewer. A provider's token that ends soon is renewed first. Throws if the viewer is not known now. */
@@ -77,10 +78,11 @@ function checkViewer() {
     if (isNew) reopenFeeds();
     return isNew;
   };
-  return (checking ??= check().finally(() => {
+  checking ??= check().finally(() => {
     checking = null;
     checkLater();
-  }));
+  });
+  return checking;
 }
 
 export async function signOut() {
