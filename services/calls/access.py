@@ -27,7 +27,7 @@ class About(Enum):
 class Rule:
     """The access rule of a method or page.
 
-    ``data``: a description of the data that it reads or changes.
+    ``data``: the name of the method, or what the page shows.
     ``own``: roles that may call it about themselves, with the field of the request that must contain the caller's id.
     ``looked_up``: roles that may call it about themselves; the method looks up whom the record belongs to.
     ``all``: roles that may call it about anybody.
@@ -60,18 +60,6 @@ class Rule:
         if role not in PRIVILEGED or role not in self.roles or role in self.counts_only or self.about is About.NOBODY:
             return False
         return role in self.all or self.about is not About.NAMED
-
-
-def own(data: str, subject: str, *owners: str, all: tuple[str, ...] = (), about: About | None = None) -> Rule:
-    """Return the rule that ``owners`` must name themselves in the field ``subject``. ``all`` may name anybody."""
-    if all and about is None:
-        about = About.NAMED
-    return Rule(data, dict.fromkeys(owners, subject), all=frozenset(all), about=about)
-
-
-def looked_up(data: str, *owners: str, all: tuple[str, ...]) -> Rule:
-    """Return the rule that the method itself checks whether a record belongs to a caller among ``owners``."""
-    return Rule(data, looked_up=frozenset(owners), all=frozenset(all), about=About.LOOKED_UP)
 
 
 def anybody(data: str, *roles: str, about: About, counts_only: tuple[str, ...] = ()) -> Rule:

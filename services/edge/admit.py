@@ -25,7 +25,7 @@ from services.calls.call import Call
 from services.calls.caller import AUTHORIZATION, MARKET, ME, PERSON_ID, ROLE, ROLES, Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.device_tokens import PREFIXES
-from services.calls.methods import SEARCH_COST, Method
+from services.calls.methods import SEARCH, Method
 from services.edge.auth.claims import id_of_subject
 from services.edge.auth.devices import Devices
 from services.edge.auth.tokens import Tokens
@@ -124,8 +124,8 @@ class AdmissionControl:
         acting = in_role_for(method, caller, origin.role, request)
         searches = _count_addresses(request)
         pages = getattr(request, "page_size", 0) // ITEMS_PER_CALL
-        limits.charge_calls(caller, method.extra_cost + pages + searches * SEARCH_COST)
-        if method.reports_positions:
+        limits.charge_calls(caller, method.serving.extra_cost + pages + searches * SEARCH.extra_cost)
+        if method.serving.reports_positions:
             limits.charge_positions(caller.person_id, position_count(request.locations))
         return Call(
             method.path,

@@ -13,7 +13,7 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 from dispatcher.core.errors import Exhausted
 from services.calls import errors
 from services.calls.caller import Caller
-from services.calls.methods import SEARCHES, Method
+from services.calls.methods import SEARCH, Method
 from services.calls.worker import MarketCalls
 from services.edge.admit import AdmissionControl, Origin, Reader, read_binary
 from services.edge.auth.tokens import until_token_expires
@@ -39,7 +39,7 @@ class ContractMethod:
         """Return the response. Arguments as for AdmissionControl.admit. Raises FailedCall or any DispatchError."""
         method = self._method
         call = self._admission.admit(method, caller, origin, data, seconds_left, read)
-        bulkhead = method.bulkhead_of(caller.role) or (SEARCHES if call.has_addresses else None)
+        bulkhead = method.bulkhead_of(caller.role) or (SEARCH.bulkhead if call.has_addresses else None)
         if bulkhead is None:
             with self._limits.in_flight(method) as call.slot:
                 response = await self._worker.respond(call)

@@ -4,36 +4,38 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
-from gig.v1 import (
-    courier_service_pb2,
-    job_service_pb2,
-    operations_service_pb2,
-    oversight_service_pb2,
-    pay_service_pb2,
-    rating_service_pb2,
-    transparency_service_pb2,
-)
+from dispatcher.core.messages import comments
+from gig.v1.courier_service_pb2 import Hello
+from services.calls.caller import CLIENT, COURIER, OPERATOR, VENDOR
+from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
 
 ROOT = Path(__file__).parents[2]
 
 
-@pytest.mark.parametrize(
-    "module",
-    [
-        courier_service_pb2,
-        job_service_pb2,
-        operations_service_pb2,
-        oversight_service_pb2,
-        pay_service_pb2,
-        rating_service_pb2,
-        transparency_service_pb2,
-    ],
-    ids=lambda module: module.__name__,
-)
-def test_the_contracts_page_has_a_row_for_each_method(module) -> None:
-    page = (ROOT / "docs/reference/contract.md").read_text("utf-8")
-    for service in module.DESCRIPTOR.services_by_name.values():
-        for method in service.methods:
-            assert f"| `{service.name}/{method.name}` | " in page
+def test_each_method_says_what_it_does() -> None:
+    assert [path for path, method in METHODS.items() if method.full_name not in comments()] == []
+
+
+def test_a_role_that_must_name_itself_has_a_field_for_it() -> None:
+    for path, method in METHOD_TABLE.items():
+        request = Hello.DESCRIPTOR if path == "CourierService/Connect" else method.descriptor.input_type
+        assert method.access.subjects <= set(request.fields_by_name), path
+
+
+def test_only_public_data_is_open_to_clients_couriers_and_vendors_without_naming_themselves() -> None:
+    assert {path for path, method in METHOD_TABLE.items() if method.access.all & {CLIENT, COURIER, VENDOR}} == {
+        "JobService/ReverseGeocode",
+        "JobService/SearchAddresses",
+        "OversightService/GetPolicy",
+        "OversightService/GetQueue",
+        "OversightService/GetZones",
+        "TransparencyService/GetReport",
+    }
+
+
+def test_only_operators_intervene_and_invite() -> None:
+    of_operators = (path for path in METHODS if path.startswith(("OperationsService/", "AccessService/")))
+    assert {path for path in of_operators if METHOD_TABLE[path].access.roles != {OPERATOR}} == {
+        "OperationsService/GetClientTariff"
+    }

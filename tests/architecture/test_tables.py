@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from grpc_health.v1 import health_pb2
 
 from dispatcher.core import commands, complete, errors, events
 from dispatcher.core.complete import IncompleteTable
@@ -117,6 +118,7 @@ class New:
     """A command or an error that is in no table."""
 
 
+WITHOUT_OPTIONS = health_pb2.DESCRIPTOR.services_by_name["Health"].methods_by_name["Check"]
 NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.EligibilityFilter), ("MOOD", 99)])
 
 
@@ -131,7 +133,7 @@ NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.E
             ["dispatcher.market.rounds.filter_counts"],
         ),
         (
-            *(contract, "METHODS", {**contract.METHODS, "JobService/Dance": None}, "JobService/Dance"),
+            *(contract, "METHODS", {**contract.METHODS, "Health/Check": WITHOUT_OPTIONS}, "Health/Check"),
             ["services.calls.methods"],
         ),
     ],

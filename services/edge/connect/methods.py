@@ -94,7 +94,7 @@ class ConnectMethod:
                 data = await body_of(request, self._largest_body, ENCODINGS)
                 origin = origin_of(request)
                 # An expensive call can take minutes. Its bulkhead limits how many connections wait for such calls.
-                with connection_of(request).working() if self._method.bulkhead else nullcontext():
+                with connection_of(request).working() if self._method.serving.bulkhead else nullcontext():
                     encoded = await self._contract.respond(caller, origin, data, seconds_left, encoding.read)
             body = encoding.write(self._response_class, encoded)
             code = 0
@@ -178,7 +178,7 @@ def _needs_grpc(path: str) -> errors.FailedCall:
 
 # --- Routes
 
-_FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.for_pages]
+_FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.serving.for_pages]
 # Paths without the first slash, with the methods that they call.
 CONTRACT_PATHS = {f"{method.containing_service.full_name}/{method.name}": path for path, method in METHODS.items()}
 # The route of paths that look like a method's path but match no method.

@@ -60,7 +60,12 @@ WIDTHS: Mapping[str, Width] = complete(
         # Each waits for the index of addresses, or for a geocoder that may be slow.
         "searches": Width(running=64, waiting=256, per_caller=16),
     },
-    {name for method in METHOD_TABLE.values() for name in (method.bulkhead, method.couriers_bulkhead) if name},
+    {
+        name
+        for method in METHOD_TABLE.values()
+        for name in (method.serving.bulkhead, method.serving.couriers_bulkhead)
+        if name
+    },
     "widths of bulkheads",
 )
 

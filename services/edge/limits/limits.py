@@ -173,7 +173,7 @@ class Limits:
         self._positions = _buckets(quotas.pings_per_second, position_burst_s)
         self._addresses = _buckets(REQUESTS_PER_SECOND, CALL_BURST_S)
         self._all = _buckets(quotas.capacity, CAPACITY_BURST_S)
-        # Two counters, keyed by ``Method.finishes_work``.
+        # Two counters, keyed by the option ``finishes_work``.
         self._in_flight = {
             finishes_work: InFlight(quotas.calls_in_flight * factor, self.count_refused)
             for finishes_work, factor in ((False, 1), (True, FINISHING_FACTOR))
@@ -242,7 +242,7 @@ class Limits:
 
     def in_flight(self, method: Method) -> InFlight:
         """Return the counter of calls in progress for a method that has no bulkhead."""
-        return self._in_flight[method.finishes_work]
+        return self._in_flight[method.serving.finishes_work]
 
     def stream_slot(self, caller: Caller) -> AbstractContextManager[None]:
         """Count an open stream during the block. Raises Exhausted if this caller, or the server, has too many."""

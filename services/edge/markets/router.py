@@ -70,7 +70,7 @@ class Router:
                 return
             except NotServed:
                 lost_s = monotonic() if lost_s is None else lost_s
-                continues = last is None or METHOD_TABLE[call.method].begins_with_state
+                continues = last is None or METHOD_TABLE[call.method].serving.begins_with_state
                 if not continues or monotonic() >= _time_limit(call, lost_s):
                     raise
             await self._wait_for_worker(market_id, call, retry_s)
@@ -192,6 +192,6 @@ def _time_limit(call: Call[Any], began_s: float) -> float:
     left_s = call.seconds_left
     if left_s is None:
         return began_s + LONGEST_WAIT_S
-    if METHOD_TABLE[call.method].bulkhead:
+    if METHOD_TABLE[call.method].serving.bulkhead:
         left_s = time_limit_s(left_s)  # the edge itself ends these calls earlier
     return began_s + min(left_s - MARGIN_S, LONGEST_WAIT_S)

@@ -107,7 +107,7 @@ def test_each_address_in_an_order_counts_towards_the_limit_of_its_caller() -> No
     limits.charge_calls = lambda _caller, cost=1: charged.append(cost)
     request = pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, ALDOSA, stops=[HOUSE] * 2))
     assert admitted(AdmissionControl(None, limits), "QuoteJob", request).has_addresses
-    assert sum(charged) == 1 + 3 * METHOD_TABLE["JobService/SearchAddresses"].extra_cost
+    assert sum(charged) == 1 + 3 * METHOD_TABLE["JobService/SearchAddresses"].serving.extra_cost
 
 
 def test_of_several_markets_a_position_chooses_one_and_an_address_does_not() -> None:

@@ -20,12 +20,12 @@ from services.edge.limits.limits import Limits, Quotas
 
 USUAL_DEADLINE_S = 30.0
 EVE, ANN = Caller("courier", "eve"), Caller("client", "ann")
-FINISHING = [method for method in METHOD_TABLE.values() if method.finishes_work]
+FINISHING = [method for method in METHOD_TABLE.values() if method.serving.finishes_work]
 
 
 def test_calls_that_finish_work_never_wait_in_a_bulkhead() -> None:
     assert FINISHING
-    assert not any(method.bulkhead for method in FINISHING)
+    assert not any(method.serving.bulkhead for method in FINISHING)
 
 
 def test_one_caller_gets_only_a_share_of_a_bulkhead() -> None:
@@ -145,7 +145,7 @@ def test_every_list_that_is_read_from_the_database_has_a_bulkhead() -> None:
     """A list can read many rows even if it returns few of them."""
     lists = {path for path in METHOD_TABLE if path.partition("/")[2].startswith("List")}
     # These are read from memory.
-    assert {path for path in lists if not METHOD_TABLE[path].bulkhead} == {
+    assert {path for path in lists if not METHOD_TABLE[path].serving.bulkhead} == {
         "AccessService/ListDevices",
         "OversightService/ListAttention",
         "JobService/ListSeries",

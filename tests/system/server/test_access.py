@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import grpc
@@ -42,32 +40,6 @@ UNAUTHENTICATED = {grpc.StatusCode.UNAUTHENTICATED}
 PERIOD = {"person_id": "x", "account": "ACCOUNT_CLIENT", "last_sequence": 1}
 ASSIGNMENT = operations_pb.Assignment(courier_id="x", mode="ASSIGNMENT_MODE_OFFER")
 REPEATED = {"spec": spec(), "recurrence": {"rule": "FREQ=DAILY", "time_zone": "UTC"}}
-ROW = re.compile(r"^\| `(\w+/\w+)` \| ([^|]*) \|", re.MULTILINE)
-
-Who = Mapping[str, str]
-
-
-def published() -> dict[str, Who]:
-    """Return the table of docs/reference/contract.md: method -> role -> own or all."""
-    page = (Path(__file__).parents[3] / "docs/reference/contract.md").read_text("utf-8")
-    found = {}
-    for path, cell in ROW.findall(page):
-        entries = [entry.strip() for entry in cell.split(",")]
-        found[path] = {entry.split()[0]: "own" if entry.endswith("(own)") else "all" for entry in entries}
-    return found
-
-
-PUBLISHED = published()
-
-
-def test_the_access_table_and_its_page_have_a_row_for_each_method() -> None:
-    assert METHOD_TABLE.keys() == METHODS.keys() == PUBLISHED.keys()
-    for path, method in METHOD_TABLE.items():
-        rule = method.access
-        own = frozenset(rule.own) | rule.looked_up
-        assert {role for role, how in PUBLISHED[path].items() if how == "own"} == own, path
-        assert {role for role, how in PUBLISHED[path].items() if how == "all"} == rule.all, path
-        assert rule.data
 
 
 @pytest.fixture(scope="package")
@@ -293,13 +265,13 @@ async def answers(server, known) -> dict[Attempt, list[grpc.StatusCode]]:
 
 
 @pytest.mark.parametrize("path", METHODS)
-def test_each_role_can_call_exactly_the_methods_that_the_page_lists(answers, path) -> None:
-    may = PUBLISHED[path]
+def test_each_role_can_call_exactly_the_methods_that_the_contract_gives_it(answers, path) -> None:
+    may = METHOD_TABLE[path].access
     for role in ROLES:
         (answer,) = answers[Attempt(path, role)]
-        assert (answer in DENIED) == (role not in may), (role, answer)
+        assert (answer in DENIED) == (role not in may.roles), (role, answer)
         assert answer not in UNAUTHENTICATED
-        denied = may.get(role) != "all"
+        denied = role not in may.all
         (answer,) = answers[Attempt(path, role, about_other=True)]
         assert (answer in DENIED) == denied, (role, answer)
 

@@ -350,7 +350,12 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
             repeated.add(reader)
         expected[reader] = (path, about)
         is_unary = path in METHODS and not METHODS[path].server_streaming  # a stream needs another encoding
-        if request is not None and is_unary and METHOD_TABLE[path].for_pages and role in METHOD_TABLE[path].access.all:
+        if (
+            request is not None
+            and is_unary
+            and METHOD_TABLE[path].serving.for_pages
+            and role in METHOD_TABLE[path].access.all
+        ):
             body, asked = MessageToJson(request).encode(), f"api/{path}"
             await asyncio.to_thread(first_line, server, asked, role, f"{reader}-page", body)
             expected[f"{reader}-page"] = (path, about)

@@ -23,7 +23,7 @@ from services.edge.connect.encodings import NotJson, parse
 ME = "json-courier"
 # The methods with one response that the pages call, and those of them that couriers may call.
 PAGE_METHODS = [
-    path for path, method in METHOD_TABLE.items() if method.for_pages and not METHODS[path].server_streaming
+    path for path, method in METHOD_TABLE.items() if method.serving.for_pages and not METHODS[path].server_streaming
 ]
 COURIER_METHODS = [
     path for path in PAGE_METHODS if COURIER in METHOD_TABLE[path].access.roles and METHODS[path].input_type.fields
