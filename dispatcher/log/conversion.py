@@ -16,7 +16,7 @@ from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, bodies_with
 from dispatcher.core.ids import Decided, set_deciders
 from dispatcher.core.times import SECOND, span
-from dispatcher.policy.defaults import fill_in_bounds
+from dispatcher.policy.removed import drop_removed
 from geo.zones.features import read_features
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -145,9 +145,7 @@ def _access(body: events_pb.DataAccessed, _sequence: int) -> None:
 
 
 def _policy(body: events_pb.PolicySet | events_pb.PolicyAnnounced, _sequence: int) -> None:
-    """Add bounds to a learned travel model. The model does not learn from old trips, which were never checked."""
-    if body.policy.travel.HasField("learned"):
-        fill_in_bounds(body.policy.travel.learned)
+    drop_removed(body.policy)
 
 
 def _zones(body: events_pb.ZonesSet, _sequence: int) -> None:

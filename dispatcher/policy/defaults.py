@@ -10,7 +10,6 @@ from dispatcher.core.messages import copied
 from dispatcher.core.time_zones import logged_zone, time_zone
 from dispatcher.core.times import SECOND, set_span, span
 from geo.positions.presence import Reach
-from geo.travel.trips import DEFAULT_BOUNDS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -183,8 +182,6 @@ def fill_in(policy: policy_pb.Policy) -> None:
     _fill_in_late_reports(policy)
     if policy.matching.HasField("scheduling"):
         _fill_in_scheduling(policy.matching.scheduling)
-    if policy.travel.HasField("learned"):
-        fill_in_bounds(policy.travel.learned)
 
 
 def default_scheduling() -> policy_pb.SchedulingPolicy:
@@ -222,16 +219,6 @@ def _fill_in_late_reports(policy: policy_pb.Policy) -> None:
     in_force, rule = late_report_rule(policy), policy.couriers.late_reports
     set_span(rule.within, in_force.within_us)
     rule.fastest_mps, rule.position_error_metres = in_force.reach.fastest_mps, int(in_force.reach.error_m)
-
-
-def fill_in_bounds(learned: policy_pb.LearnedTravel) -> None:
-    """Set the missing bounds of the trips that a travel model learns from."""
-    if not learned.HasField("least_ratio"):
-        learned.least_ratio = DEFAULT_BOUNDS.least_ratio
-    if not learned.HasField("most_ratio"):
-        learned.most_ratio = DEFAULT_BOUNDS.most_ratio
-    if not learned.HasField("shortest_trip_metres"):
-        learned.shortest_trip_metres = DEFAULT_BOUNDS.shortest_m
 
 
 # --- What clients see of their courier

@@ -211,13 +211,8 @@ def _repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
 
 
 def _speed_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
-    travel = policy.travel
-    for name, line in (
-        ("straight_line", travel.straight_line if travel.HasField("straight_line") else None),
-        ("learned.straight_line", travel.learned.straight_line if travel.HasField("learned") else None),
-    ):
-        if line is not None and len(line.speeds_mps) not in (1, 24):
-            yield f"travel.{name}.speeds_mps", "must hold 1 speed, or 24 speeds by hour of the day"
+    if policy.travel.HasField("straight_line") and len(policy.travel.straight_line.speeds_mps) not in (1, 24):
+        yield "travel.straight_line.speeds_mps", "must hold 1 speed, or 24 speeds by hour of the day"
     if len(policy.travel.roads.speed_factors) not in (0, 1, 24):
         yield "travel.roads.speed_factors", "must hold 1 factor, or 24 factors by hour of the day"
 

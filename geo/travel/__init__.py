@@ -1,1 +1,1 @@
-"""Travel times and distances: straight lines, learned times, and roads."""
+"""Travel times and distances: straight lines, speeds by the hour, and roads."""

@@ -13,6 +13,7 @@ import numpy as np
 
 from geo.units import Floats
 
+HOURS = 24
 EARTH_RADIUS_M = 6_371_008.8  # mean radius, IUGG
 _END_OF_CALENDAR_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
 
@@ -172,3 +173,34 @@ def great_circle_m(from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: F
     )
     metres: Floats = 2 * EARTH_RADIUS_M * np.arcsin(np.sqrt(np.minimum(np.maximum(chord, 0.0), 1.0)))
     return metres
+
+
+@dataclass(frozen=True, slots=True)
+class HourlyTravel:
+    """Scales the speeds of ``base`` by a factor: one for all hours, or 24 by the hour of departure in ``zone``."""
+
+    base: TravelTime
+    speed_factors: tuple[float, ...]
+    half_pickup_service_s: float = 0.0
+    half_dropoff_service_s: float = 0.0
+    zone: tzinfo = UTC
+
+    def legs(
+        self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
+    ) -> tuple[Floats, Floats]:
+        metres, seconds = self.base.legs(from_lat, from_lng, to_lat, to_lng, at_s)
+        return metres, seconds / self.speed_factor(at_s)
+
+    def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:
+        metres, seconds = self.base.leg(from_lat, from_lng, to_lat, to_lng, at_s)
+        return metres, seconds / self.speed_factor(at_s)
+
+    def embed(self, lat: Floats, lng: Floats) -> Floats:
+        return self.base.embed(lat, lng)
+
+    def radius(self, seconds: float, at_s: float) -> float:
+        return self.base.radius(seconds * self.speed_factor(at_s), at_s)
+
+    def speed_factor(self, at_s: float) -> float:
+        """Return the factor for a departure at this time, in Unix seconds."""
+        return self.speed_factors[local_hour(at_s, self.zone) % len(self.speed_factors)]

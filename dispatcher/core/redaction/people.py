@@ -56,7 +56,7 @@ NAMES_NO_ONE = complete(
             *("decision_id", "price_decision_id", "surge_decision_id", "not_offered_decision_id"),
             "reservation_offer_id",
             *("intervention_decision_id", "corrected_decision_id", "accepted_violations"),
-            *("job_ids", "queued_job_ids", "direct_job_ids", "flagged_job_ids", "set_aside_job_ids"),
+            *("job_ids", "queued_job_ids", "set_aside_job_ids"),
             "truncated_job_ids",
             *("planned_job_ids", "newly_planned_job_ids"),
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),

@@ -14,6 +14,7 @@ from math import isfinite
 from typing import Any
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.descriptor_pb2 import DescriptorProto
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -79,9 +80,7 @@ def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str
     for name, value in content.items():
         field = fields.get(name)
         if field is None:
-            near = get_close_matches(name, descriptor.fields_by_name, n=1)
-            hint = f"; did you mean {near[0]}?" if near else ""
-            yield prefix + shortened(name), f"is not a field of {descriptor.name}{hint}"
+            yield prefix + shortened(name), _unknown(name, descriptor)
         elif field.name in names:
             yield prefix + field.name, "appears twice, under both of its names"
         else:
@@ -92,6 +91,16 @@ def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str
         chosen = [field.name for field in group.fields if field.name in given]
         if len(chosen) > 1:
             yield prefix + chosen[-1], f"cannot be combined with {', '.join(chosen[:-1])}: choose one of them"
+
+
+def _unknown(name: str, descriptor: Descriptor) -> str:
+    """Return what is wrong with a name that is not a field of a message."""
+    declared = DescriptorProto()
+    descriptor.CopyToProto(declared)
+    if name in declared.reserved_name:
+        return "no longer exists: delete it. The changelog says what applies instead"
+    near = get_close_matches(name, descriptor.fields_by_name, n=1)
+    return f"is not a field of {descriptor.name}" + (f"; did you mean {near[0]}?" if near else "")
 
 
 def _field_violations(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:

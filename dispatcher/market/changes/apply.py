@@ -44,8 +44,6 @@ def stop_changed(state: MarketState, event: Event) -> None:
     before, job = state.jobs[body.job.job_id], enter_job(state, event, body.job)
     if before.HasField("money"):  # the same call may have charged a fee for ending the reservation
         job.money.CopyFrom(before.money)
-    # No travel time can be learned from a trip whose end has moved after the pickup.
-    state.direct.pop(job.job_id, None)
     if is_reserved(job):
         hold(state, job)  # the reserved pickup may have moved
     elif job.state == lifecycle.SCHEDULED and job.reservation.state != OFFERED:

@@ -21,7 +21,6 @@ from dispatcher.market.state.jobs import StopDelays, open_stops
 from dispatcher.market.state.market import ClosedOffer, KeptRequest, MarketState
 from dispatcher.market.state.rounds import Exclusion, job_row
 from dispatcher.market.state.series import SeriesBook
-from dispatcher.market.state.travel_models import trips_of
 from dispatcher.market.travel import plans
 from dispatcher.money import surge
 from dispatcher.money.surge import field_of
@@ -56,7 +55,7 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         series=state.series.by_id.values(),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
-    for save_part in (_save_jobs, _save_couriers, _save_people, _save_surge, _save_delays, _save_learned, _save_trips):
+    for save_part in (_save_jobs, _save_couriers, _save_people, _save_surge, _save_delays, _save_learned):
         save_part(state, saved)
     return saved
 
@@ -66,8 +65,6 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.offers.extend(state.offers.values())
     saved.reservation_offers.extend(state.reservation_offers.values())
     saved.queued_job_ids.extend(state.queue)
-    saved.direct_job_ids.extend(sorted(state.direct))
-    saved.flagged_job_ids.extend(sorted(job_id for job_id, is_flagged in state.direct.items() if is_flagged))
     saved.truncated_job_ids.extend(state.truncated)
     saved.planned_job_ids.extend(state.planned)
     saved.planned_numbers.extend(state.planned.values())
@@ -178,19 +175,6 @@ def _save_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
             )
 
 
-def _save_trips(state: MarketState, saved: pb.MarketSnapshot) -> None:
-    """Save the trips that a learned travel model has learned from."""
-    trips = trips_of(state.travel)
-    if trips is None:
-        return
-    for start, end, count, observed, straight in trips.known_pairs():
-        saved.trips.add(from_cell=start, to_cell=end, trips=count, observed_ms=observed, straight_ms=straight)
-    for start, end, hour, count, observed, straight in trips.known_hours():
-        saved.trips_by_hour.add(
-            from_cell=start, to_cell=end, hour=hour, trips=count, observed_ms=observed, straight_ms=straight
-        )
-
-
 # --- Restore
 
 
@@ -221,9 +205,9 @@ def restore(saved: pb.MarketSnapshot) -> MarketState:
         quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
         departed={row.courier_number: row.cell for row in saved.departed},
     )
+    state.renew_travel()
     state.outages.extend((micros(row.start), micros(row.end)) for row in saved.outages)
     for restore_part in (
-        _restore_travel,
         _restore_learned,
         _restore_jobs,
         _restore_couriers,
@@ -247,16 +231,6 @@ def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
     )
 
 
-def _restore_travel(state: MarketState, saved: pb.MarketSnapshot) -> None:
-    state.renew_travel()
-    trips = trips_of(state.travel)
-    if trips is not None:
-        for row in saved.trips:
-            trips.add_pair(row.from_cell, row.to_cell, row.trips, row.observed_ms, row.straight_ms)
-        for row in saved.trips_by_hour:
-            trips.add_hour(row.from_cell, row.to_cell, row.hour, row.trips, row.observed_ms, row.straight_ms)
-
-
 def _restore_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
     for row in saved.learned_groups:
         observations = tuple(map(Observation, row.seconds, row.bounds))
@@ -270,7 +244,6 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.offers = {offer.offer_id: offer for offer in saved.offers}
     state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
     state.queue = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in saved.queued_job_ids}
-    state.direct = dict.fromkeys(saved.direct_job_ids, False) | dict.fromkeys(saved.flagged_job_ids, True)
     state.truncated = tuple(saved.truncated_job_ids)
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in saved.interrupted)

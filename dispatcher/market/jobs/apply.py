@@ -29,7 +29,7 @@ from dispatcher.market.shared.updates import (
 from dispatcher.market.state.changes import drop_change, forget_courier
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel import etas, plans, stop_times, travel_learning
+from dispatcher.market.travel import etas, plans, stop_times
 from dispatcher.market.travel.estimates import follow_ready_time, reported_delay_us
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
@@ -134,7 +134,6 @@ def job_handed_over(state: MarketState, event: Event) -> None:
     """Pay the courier for their part, and take the job from them. The next courier's acceptance follows."""
     body = event.job_handed_over
     job = enter_job(state, event, body.job)
-    state.direct.pop(job.job_id, None)
     ledger.add_to_totals(job.money, body.postings)
     open_period(state, body.courier_id)
     add_earnings(state, body.courier_id, body.postings)
@@ -158,13 +157,11 @@ def job_picked_up(state: MarketState, event: Event) -> None:
     add_waiting(job, body)
     _reorder(state, body)
     _leave(state, job, FIRST, at_us)
-    if _is_timed(body):
+    if is_timed(body):
         stop_times.learn_pickup(state, job)
-        if travel_learning.is_direct(state, job, at_us):
-            state.direct[job.job_id] = False
 
 
-def _is_timed(step: events_pb.JobPickedUp | events_pb.JobCompleted) -> bool:
+def is_timed(step: events_pb.JobPickedUp | events_pb.JobCompleted) -> bool:
     """Return whether the courier's app has timed a step. Otherwise its time is an estimate."""
     return step.occurred.HasField("reported_time") or not step.HasField("occurred")
 
@@ -203,8 +200,6 @@ def stop_reported(state: MarketState, event: Event) -> None:
     _reorder(state, body)
     if number == LAST:
         _end_unreported_stops(state, job, at, body)
-        if body.occurred.by_operator:
-            state.direct.pop(job.job_id, None)
         job.dropoff_arrive_time.CopyFrom(at)
         move_courier(state, job, state.visit(job.job_id, LAST).point, at_us, at_us)
         return
@@ -288,14 +283,13 @@ def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
     job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
     _end_unreported_stops(state, job, occurred_time(body, event.time), body)
-    if _is_timed(body):
+    if is_timed(body):
         stop_times.learn_handover(state, job, occurred_us(body, state.time_us))
     by = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER
     end_job(state, event, body.job_id, lifecycle.COMPLETED, by, "", body)
     add_waiting(job, body)
     append_line(job.pay, body.top_up)
     state.couriers[body.courier_id].jobs_completed += 1
-    travel_learning.learn(state, job, body.trip_use)
     settle(state, job, body)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, dropoff)
 

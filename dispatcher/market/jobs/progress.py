@@ -33,7 +33,6 @@ from dispatcher.market.shared.job_checks import check_stop_number, held_job
 from dispatcher.market.shared.plausibility import facts, flag_progress
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel import travel_learning
 from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import Waiting, add_waiting, waiting
@@ -62,7 +61,7 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     when = occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
     implausible = facts(state, job, command, at_us)
-    draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
+    draft_step(state, job, progress, at_us, drafts)
     _check_proofs(state, job, progress)
     courier = state.courier(command.courier_id)
     ends_shift = draft_consequences(state, command.seen, at_us, now_us, drafts)
@@ -98,14 +97,12 @@ def draft_step(
     at_us: int,
     drafts: Drafts,
     *,
-    is_flagged: bool = False,
     is_timed: bool = True,
 ) -> None:
     """Draft the event of a step.
 
-    ``at_us``: when the step happened; waiting, guarantees and fault depend on it. ``is_flagged``: whether the report is
-    implausible; no travel time is learned from it then. ``is_timed``: whether anybody knows that time; otherwise no
-    waiting is priced.
+    ``at_us``: when the step happened; waiting, guarantees and fault depend on it. ``is_timed``: whether anybody
+    knows that time; otherwise no waiting is priced.
     """
     waited_until_us = at_us if is_timed else 0
     if progress.stop:
@@ -136,8 +133,6 @@ def draft_step(
     else:
         completed = _draft_return(state, job, drafts) if is_returning(job) else drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
-        if isinstance(completed, events_pb.JobCompleted):
-            completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
         job = _with_last_wait(completed, state, job, waited_until_us)
         top_up = job_floor(state, part_of_courier(job), at_us)
         if top_up is not None:

@@ -153,5 +153,3 @@ def _mark(event: events_pb.Event, at_us: int) -> None:
     step.occurred.CopyFrom(events_pb.Occurred(time=timestamp(at_us), by_operator=True))
     if isinstance(step, events_pb.JobFailed | events_pb.JobCancelled):
         step.by = lifecycle.OPERATOR
-    elif isinstance(step, events_pb.JobCompleted):
-        step.ClearField("trip_use")

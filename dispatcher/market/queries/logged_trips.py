@@ -1,44 +1,83 @@
-"""Extract the direct trips of a log, from pickup to drop-off, to train and test travel models."""
+"""Extract the direct trips of a log, from pickup to drop-off, to fit and test travel models."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 import numpy as np
 
 from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
-from dispatcher.market.shared.plausibility import COMPLETED
-from dispatcher.market.travel.speeds import profile_of
-from dispatcher.market.travel.travel_learning import driven_trip
-from geo.travel.evaluation import Trips
+from dispatcher.market.job_model.stops import has_ordered_time, is_estimated, places_of, point_of, progress_of, ready_us
+from dispatcher.market.jobs.apply import is_timed
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.speeds import pace_of, profile_of
+from geo.travel.fitting import Trips
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+
+_ENDS = (courier_pb.PROGRESS_STEP_PICKED_UP, courier_pb.PROGRESS_STEP_COMPLETED)
 
 
 def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
-    """Return the trips in the order of their ends, and the market after the log.
+    """Return the trips that were all driving, in the order of their ends, and the market after the log.
 
-    Trips with an implausible report of their pickup or completion are left out. Raises DamagedLog if an event cannot
-    be applied.
+    Raises DamagedLog if an event cannot be applied.
     """
-    market, rows = Market.new(), {}
+    market, direct, rows = Market.new(), set[str](), {}
     for event in events:
-        if event.HasField("job_completed") and event.job_completed.job_id in market.state.direct:
-            job = market.state.job(event.job_completed.job_id)
-            trip = driven_trip(market.state, job, event_occurred_us(event, "job_completed"))
-            if trip.taken_us > 0 and not market.state.direct[job.job_id]:
-                profile = profile_of(market.state, job.courier_id)
-                rows[job.job_id] = (*trip.start, *trip.end, trip.left_us, trip.taken_us, profile)
-        elif event.HasField("progress_flagged") and event.progress_flagged.flag.step == COMPLETED:
-            # The flag follows the completion on the log.
-            rows.pop(event.progress_flagged.flag.job_id, None)
+        # The flag of a completion follows it on the log.
+        for job_id in _disturbed(market.state, event):
+            direct.discard(job_id)
+            rows.pop(job_id, None)
+        if (job_id := event.job_completed.job_id) in direct:
+            rows[job_id] = _row(market.state, job_id, event_occurred_us(event, "job_completed"))
         try:
             market.apply([event])
         except Exception as error:  # a damaged event can raise any exception
             kind = event.WhichOneof("body")
             raise DamagedLog(market.market_id, event.sequence, kind, type(error).__name__) from error
+        if event.HasField("job_picked_up") and _drives_directly(market.state, event.job_picked_up):
+            direct.add(event.job_picked_up.job_id)
     columns = np.array(list(rows.values()), np.float64).reshape(-1, 7).T
     from_lat, from_lng, to_lat, to_lng, pickups_us, trips_us, profiles = columns
     times_s, zone = (pickups_us / SECOND, trips_us / SECOND), market.state.time_zone
-    return Trips(from_lat, from_lng, to_lat, to_lng, *times_s, zone, profiles.astype(np.int64)), market
+    trips = Trips(from_lat, from_lng, to_lat, to_lng, *times_s, zone, profiles.astype(np.int64))
+    return trips.select(trips_us > 0), market
+
+
+def _drives_directly(state: MarketState, pickup: events_pb.JobPickedUp) -> bool:
+    """Return whether the courier only drives from a timed pickup to the drop-off: no other stop, service or window."""
+    job = state.job(pickup.job_id)
+    if not is_timed(pickup) or len(state.couriers[job.courier_id].plan) > 1:
+        return False
+    left_us = progress_of(job)[0].ended_us
+    # Goods that are ready before the market's estimate let nobody wait.
+    since_us = max(left_us, ready_us(job)) if is_estimated(job) else left_us
+    return not has_ordered_time(state.visits(job.job_id), since_us)
+
+
+def _disturbed(state: MarketState, event: events_pb.Event) -> Iterator[str]:
+    """Yield the ids of the jobs whose trip an event interrupts, or whose times it makes doubtful."""
+    match event.WhichOneof("body"):
+        case "offer_answered" if event.offer_answered.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+            if (courier := state.couriers.get(event.offer_answered.courier_id)) is not None:
+                yield from courier.job_ids
+        case "stop_changed" | "job_handed_over" as kind:
+            yield getattr(event, kind).job.job_id
+        case "stop_reported" if event.stop_reported.occurred.by_operator:
+            yield event.stop_reported.job_id
+        case "progress_flagged" if event.progress_flagged.flag.step in _ENDS:
+            yield event.progress_flagged.flag.job_id
+
+
+def _row(state: MarketState, job_id: str, end_us: int) -> tuple[float, ...]:
+    """Return the ends, the departure, the duration and the profile of a trip, without the wait at its drop-off.
+
+    The duration is divided by the courier's pace, so that walkers do not make cars seem slow.
+    """
+    job = state.job(job_id)
+    (start, end), (first, last) = (point_of(place.position) for place in places_of(job.spec)), progress_of(job)
+    taken_us = ((last.arrived_us or end_us) - first.ended_us) / pace_of(state, job.courier_id, first.ended_us)
+    return *start, *end, first.ended_us, round(taken_us), profile_of(state, job.courier_id)

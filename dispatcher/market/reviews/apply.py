@@ -11,7 +11,6 @@ from dispatcher.market.shared.review_procedure import opinions_needed
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import Account
 from dispatcher.money.ledger import EXPENSE
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -124,10 +123,7 @@ def review_decided(state: MarketState, event: Event) -> None:
 
 
 def progress_flagged(state: MarketState, event: Event) -> None:
-    """Note a flagged pickup, so that no travel time is learned from the trip. A human decides the rest in a review."""
+    """Note the flagged step of a job that was interrupted. A human decides the rest in a review."""
     flag = event.progress_flagged.flag
     if (kept := state.interrupted.get((flag.job_id, flag.courier_id))) is not None:
         kept.flagged_steps.append(flag.step)
-        return
-    if flag.step == courier_pb.PROGRESS_STEP_PICKED_UP and flag.job_id in state.direct:
-        state.direct[flag.job_id] = True

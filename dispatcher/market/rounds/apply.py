@@ -89,8 +89,6 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
     # The courier was still at the last known position when the offer was made: its round logged all who had moved.
     count_distance_so_far(state, courier, micros(offer.make_time))
     etas.learn_delays(state, courier, offer)
-    for job_id in courier.job_ids:
-        state.direct.pop(job_id, None)
     for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id

@@ -106,8 +106,6 @@ def end_job(
     state.exclusions.pop(job_id, None)
     state.itineraries.pop(job_id, None)
     state.evidence.pop(job_id, None)
-    if end != lifecycle.COMPLETED:
-        state.direct.pop(job_id, None)
     state.ended.append((state.time_us, job_id))
     return job
 

@@ -31,7 +31,7 @@ from dispatcher.market.state.positions import Phones, PositionDelta
 from dispatcher.market.state.rounds import Exclusion, QueuedJob
 from dispatcher.market.state.series import SeriesBook, place_us
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
-from dispatcher.market.state.travel_models import move_learned_hours, travel_model
+from dispatcher.market.state.travel_models import travel_model
 from dispatcher.market.state.zone_queue import ZoneQueue
 from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
@@ -102,9 +102,6 @@ class MarketState:
     travel: TravelTime | None = None
     # The rules of the policy's time zone as the log holds them; empty if it names none.
     time_zone_rules: bytes = b""
-    # job id -> whether its pickup report was flagged as implausible. Holds only picked-up jobs whose courier has made
-    # no other stop since the pickup.
-    direct: dict[str, bool] = field(default_factory=dict)
     delays: StopDelays = field(default_factory=StopDelays)
     # By LearnedTime
     learned_times: dict[int, NestedMedians] = field(default_factory=new_learned_times)
@@ -218,10 +215,9 @@ class MarketState:
         self.enforce(self.policy, self.time_zone_rules)
 
     def renew_travel(self) -> None:
-        """Make the travel model of the policy and the roads. It keeps what the previous one has learned."""
+        """Make the travel model of the policy and the roads."""
         roads = self.roads if self.roads_digest or self.policy.travel.HasField("roads") else None
-        before, self.travel = self.travel, travel_model(self.policy, self.time_zone, roads, self.travel)
-        move_learned_hours(before, self.travel, self.time_us)
+        self.travel = travel_model(self.policy, self.time_zone, roads)
 
     def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
         """Put a policy into force, with the rules of its time zone."""

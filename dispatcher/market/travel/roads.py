@@ -15,8 +15,8 @@ from dispatcher.market.job_model.stops import FIRST, field_of, legs_of, places_o
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import PROFILES, pace_of, profile_of, travel_of
 from dispatcher.policy.defaults import street_distance_m
-from geo.travel.models import PROFILE_MPS, Profile
-from geo.travel.roads.model import Roads, RouteQuery, by_profile, correction, uses_roads
+from geo.travel.models import PROFILE_MPS, HourlyTravel, Profile
+from geo.travel.roads.model import Roads, RouteQuery, by_profile, uses_roads
 from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -50,8 +50,8 @@ def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile,
         return MeasuredLeg(*state.travel.leg(*start, *end, at_s), job_pb.TRIP_SOURCE_UNSPECIFIED)
     metres, seconds = by_profile(state.travel, profile).leg(*start, *end, at_s)
     if not isinf(metres) and (route := roads.route(RouteQuery(start, end, profile))) is not None:
-        seconds = route.seconds * correction(state.travel, start, end, at_s)
-        return MeasuredLeg(route.metres, seconds, job_pb.TRIP_SOURCE_ROUTER)
+        factor = state.travel.speed_factor(at_s) if isinstance(state.travel, HourlyTravel) else 1.0
+        return MeasuredLeg(route.metres, route.seconds / factor, job_pb.TRIP_SOURCE_ROUTER)
     has_table = roads.table is not None and uses_roads(state.travel)
     source = job_pb.TRIP_SOURCE_TABLE if has_table else job_pb.TRIP_SOURCE_STRAIGHT_LINE
     return MeasuredLeg(metres, seconds * (PROFILE_MPS.item(Profile.CAR) / PROFILE_MPS.item(profile)), source)

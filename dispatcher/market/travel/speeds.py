@@ -12,7 +12,6 @@ import numpy as np
 from dispatcher.core.times import SECOND
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import vehicle_mask
-from geo.travel.learned import LearnedTravel
 from geo.travel.models import PROFILE_MPS, Planar, Profile, StraightLine, TravelTime
 from geo.travel.roads.model import by_profile, uses_roads
 from geo.units import Floats, Ints
@@ -60,8 +59,6 @@ def travel_of(state: MarketState, courier_id: str) -> TravelTime:
 
 def model_mps(travel: TravelTime | None, at_us: int) -> float:
     """Return the speed for which a travel model gives its times, in m/s."""
-    if isinstance(travel, LearnedTravel):
-        travel = travel.base
     if isinstance(travel, StraightLine):
         return travel.speed(at_us / SECOND)
     return travel.metres_per_minute / 60 if isinstance(travel, Planar) else CITY_MPS

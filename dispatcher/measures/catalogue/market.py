@@ -23,7 +23,6 @@ LIVE_STATES = ("quoted", "scheduled", "queued", "offered", "assigned", "at_picku
 FINAL_STATES = ("completed", "cancelled", "expired", "failed", "quote_expired", "quote_cancelled")
 WAITING_STATES = {"queued", "offered"}
 
-TRIP_USES = value_names(events_pb.TripUse)
 CHECKS = value_names(transparency_pb.PlausibilityCheck)
 
 FILTERS = value_names(offer_pb.EligibilityFilter)
@@ -109,15 +108,9 @@ market_metrics(
 
 @dataclass(slots=True)
 class ProgressReports:
-    """``trips``: completed trips by their use for travel times. ``flags``: implausible reports by failed check."""
+    """``flags``: implausible reports by failed check."""
 
-    trips: Counter[str] = field(default_factory=Counter)
     flags: Counter[str] = field(default_factory=Counter)
-
-    @on("job_completed")
-    def add_trip(self, body: events_pb.JobCompleted, _records: Records) -> None:
-        if body.trip_use:
-            self.trips[TRIP_USES[body.trip_use]] += 1
 
     @on("progress_flagged")
     def add_flag(self, body: events_pb.ProgressFlagged, _records: Records) -> None:
@@ -126,12 +119,6 @@ class ProgressReports:
 
 
 market_metrics(
-    counter(
-        "gig_trips",
-        "Completed trips straight from pickup to drop-off, by their use for the travel model",
-        lambda reading: each(reading[ProgressReports].trips),
-        {"use": "learned, too_short, too_fast, too_slow, flagged"},
-    ),
     counter(
         "gig_progress_flags",
         "Implausible reports of progress that a reviewer checks, by the check that they failed",

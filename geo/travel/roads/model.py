@@ -11,8 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 from zlib import crc32
 
-from geo.travel.learned import HourlyTravel, LearnedTravel
-from geo.travel.models import Profile, StraightLine, TravelTime
+from geo.travel.models import HourlyTravel, Profile, StraightLine, TravelTime
 from geo.units import Floats, Ints, Point
 
 _packed = struct.Struct("<4dB").pack
@@ -141,21 +140,14 @@ class OnRoads:
 
 
 def uses_roads(travel: TravelTime) -> bool:
-    """Return whether a model has roads below any corrections."""
-    return isinstance(travel.base if isinstance(travel, LearnedTravel | HourlyTravel) else travel, OnRoads)
+    """Return whether a model has roads below any speed factors."""
+    return isinstance(travel.base if isinstance(travel, HourlyTravel) else travel, OnRoads)
 
 
 def by_profile(travel: TravelTime, profile: Ints | int) -> TravelTime:
     """Return a model along the routes of a profile. An array of profiles broadcasts with the legs."""
     if isinstance(travel, OnRoads):
         return OnRoads(travel.straight, travel.roads, profile)
-    if isinstance(travel, LearnedTravel | HourlyTravel) and isinstance(travel.base, OnRoads):
+    if isinstance(travel, HourlyTravel) and isinstance(travel.base, OnRoads):
         return replace(travel, base=by_profile(travel.base, profile))
     return travel
-
-
-def correction(travel: TravelTime, start: Point, end: Point, at_s: float) -> float:
-    """Return the factor by which a model corrects the time of a leg on roads: learned, or set for the hour."""
-    if not (isinstance(travel, LearnedTravel | HourlyTravel) and isinstance(travel.base, OnRoads)):
-        return 1.0
-    return travel.factor(start, end, at_s)

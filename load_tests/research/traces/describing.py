@@ -14,8 +14,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.core.money import minor_units_in
+from geo.travel.fitting import violations
 from geo.travel.models import great_circle_m
-from geo.travel.trips import violations
 from geo.units import Floats
 from load_tests.research.traces.columns import floats, places_of
 from load_tests.research.traces.source import Source

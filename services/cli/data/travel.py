@@ -1,4 +1,4 @@
-"""`gig travel`: fit and evaluate models of travel times, and prepare road networks."""
+"""`gig travel`: fit travel times to a log, and prepare road networks."""
 
 from __future__ import annotations
 
@@ -20,20 +20,18 @@ from dispatcher.log.files import LogFileError, read_log
 from dispatcher.market import queries
 from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.state.travel_models import travel_model
-from geo.travel.evaluation import (
+from geo.travel.fitting import (
     Trips,
     errors,
+    fitted_hours,
     fitted_straight_line,
-    fitted_trip_times,
     predicted_s,
     split,
     without_implausible,
 )
-from geo.travel.learned import LearnedTravel, fitted_hours
-from geo.travel.models import Profile, TravelTime
+from geo.travel.models import HOURS, Profile, TravelTime
 from geo.travel.roads.building import Built
 from geo.travel.roads.table import RoadTable
-from geo.travel.trip_times import HOURS
 from geo.units import Floats
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
@@ -80,23 +78,15 @@ def _print_profile(name: str, built: Built | None) -> None:
 
 # --- Commands
 
-travel_app = typer.Typer(help="Fit and evaluate travel times, and prepare road networks.", no_args_is_help=True)
+travel_app = typer.Typer(help="Fit travel times to a log, and prepare road networks.", no_args_is_help=True)
 
 Log = Annotated[Path, typer.Argument(help="Log file from `gig log export` or `gig replay`.")]
-Resolution = Annotated[int, typer.Option(min=5, max=10, help="H3 resolution of the cells that the learned model uses.")]
-PriorTrips = Annotated[
-    float,
-    typer.Option(
-        min=0.1, help="Number of trips between two cells that weigh as much as the estimate from larger cells."
-    ),
-]
-HeldOut = Annotated[
-    float, typer.Option(min=0.05, max=0.9, help="Share of the trips to test on; they are the latest ones.")
-]
 ROADS_HELP = {"roads": "Path of a network from `gig travel roads`, to compare the trips with."}
 PROFILES = {profile.name.lower(): profile for profile in Profile}
 # The smallest number of trips for a useful model.
 FEWEST_TRIPS = 20
+# The share of the trips, the latest ones, on which the models are tested.
+HELD_OUT = 0.25
 # Travelled distance divided by straight-line distance, as is usual in cities.
 USUAL_CIRCUITY = 1.3
 
@@ -106,20 +96,19 @@ USUAL_CIRCUITY = 1.3
 def fit(
     log: Log,
     settings: Settings,
-    resolution: Resolution = 8,
-    prior_trips: PriorTrips = 10.0,
     as_json: options.Json = False,
 ) -> None:
     """Fit travel times to the trips of a log, and print them for the [travel] table of a policy.
 
-    The table at the end shows the error on the latest quarter of the trips, for models fitted to the other trips. A
-    market that uses the learned model keeps learning from its own trips. With --roads, the command also fits a factor
-    for the speeds of the network in each hour. Hours are those of the time zone of the log's last policy.
+    The table at the end shows the error on the latest quarter of the trips, for models fitted to the other trips. MAE
+    is the mean absolute error, MAPE the same as a share of the travel time, and bias the mean of predicted minus
+    measured time. With --roads, the command also fits a factor for the speeds of the network in each hour. Hours are
+    those of the time zone of the log's last policy.
     """
     with _reading(log) as (trips, policy):
         straight = fitted_straight_line(trips, _circuity(policy))
         loaded = _networks(settings)
-        rows = _evaluated(trips, policy, resolution, prior_trips, 0.25, loaded)
+        rows = _evaluated(trips, policy, loaded)
         factors = {name: list(_speed_factors(network, trips)) for name, network in loaded.items()}
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
     if as_json:
@@ -129,34 +118,9 @@ def fit(
         return
     line = f"circuity = {straight.circuity:g}\nspeeds_mps = {speeds}"
     typer.echo(f"# From {len(trips)} trips. Use either this:\n[travel.straight_line]\n{line}\n")
-    typer.echo(f"# or this:\n[travel.learned]\nresolution = {resolution}\nprior_trips = {prior_trips}")
-    typer.echo(f"\n[travel.learned.straight_line]\n{line}\n")
     for name, hours in factors.items():
         typer.echo(f"# or this:\n[travel.roads]\nnetwork = {json.dumps(name)}\nspeed_factors = {hours}\n")
     _show(rows)
-
-
-@travel_app.command()
-@options.with_settings("roads", texts=ROADS_HELP)
-def evaluate(
-    log: Log,
-    settings: Settings,
-    resolution: Resolution = 8,
-    prior_trips: PriorTrips = 10.0,
-    held_out: HeldOut = 0.25,
-    as_json: options.Json = False,
-) -> None:
-    """Show the error of each travel-time model on the latest trips. The models learn from the earlier trips only.
-
-    MAE is the mean absolute error, MAPE the same as a share of the travel time, and bias the mean of predicted minus
-    measured time.
-    """
-    with _reading(log) as (trips, policy):
-        rows = _evaluated(trips, policy, resolution, prior_trips, held_out, _networks(settings))
-    if as_json:
-        print(json.dumps({"trips": len(trips), "held_out": rows}))
-    else:
-        _show(rows)
 
 
 @travel_app.command()
@@ -242,32 +206,24 @@ def _reading(log: Path) -> Iterator[tuple[Trips, policy_pb.Policy]]:
 def _circuity(policy: policy_pb.Policy) -> float:
     """Return the policy's circuity, or USUAL_CIRCUITY if it has none."""
     travel = policy.travel
-    if travel.HasField("learned"):
-        return float(travel.learned.straight_line.circuity)
     return float(travel.straight_line.circuity) if travel.HasField("straight_line") else USUAL_CIRCUITY
 
 
 def _evaluated(
     trips: Trips,
     policy: policy_pb.Policy,
-    resolution: int,
-    prior_trips: float,
-    held_out: float,
     roads: dict[str, RoadTable],
 ) -> list[dict[str, Any]]:
-    """Return the errors of each model on the latest trips, as rows of the table. ``held_out``: their share.
+    """Return the errors of each model on the latest trips, as rows of the table.
 
     Trips for which a road network has no route are excluded from the test of every model.
     """
-    learn, test = split(trips, held_out)
+    learn, test = split(trips, HELD_OUT)
     fitted = fitted_straight_line(learn, _circuity(policy))
     models: dict[str, TravelTime] = {}
     if policy.travel.HasField("straight_line"):
         models["the log's policy"] = travel_model(policy, trips.zone)
     models["straight line, fitted"] = fitted
-    models["learned"] = LearnedTravel(
-        fitted, fitted_trip_times(learn, fitted, resolution), prior_trips, zone=fitted.zone
-    )
     on_roads = {}
     for name, network in roads.items():
         test = test.select(np.isfinite(_road_s(network, test)))
@@ -288,4 +244,4 @@ def _show(rows: list[dict[str, Any]]) -> None:
     for row in rows:
         table.add_row(row["model"], f"{row['mae_s']:.1f}", f"{row['mape']:.1%}", f"{row['bias_s']:+.1f}")
     print_table(table)
-    typer.echo(f"Learned from {rows[0]['learned_from']} trips, tested on the next {rows[0]['tested_on']}.")
+    typer.echo(f"Fitted to {rows[0]['learned_from']} trips, tested on the next {rows[0]['tested_on']}.")

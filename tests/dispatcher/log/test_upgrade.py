@@ -19,7 +19,6 @@ from dispatcher.log.store import LogStore
 from dispatcher.log.upgrading import in_present_form, upgrade_log
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
-from geo.travel.trips import DEFAULT_BOUNDS
 from geo.zones.geojson import zones_of_log
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.events_pb2 import Event
@@ -105,12 +104,6 @@ def test_a_zone_that_jumps_across_the_antimeridian_keeps_its_area() -> None:
     inside = zones_of_log(event.zones_set.geojson).membership(np.zeros(4), np.array([120.0, -170.0, 0.0, -150.0]))
     assert inside.tolist() == [[True, True, False, False]]
     assert convert(copied(event)) == event
-
-
-def test_learned_travel_gets_bounds_and_forgets_the_trips_that_had_none() -> None:
-    market = Market.replay(read_log(FOLDER / "summed-travel.log.gz"))
-    assert queries.travel(market).bounds == DEFAULT_BOUNDS
-    assert not market.snapshot().trips
 
 
 async def test_a_stored_log_is_converted_once(pool) -> None:

@@ -24,7 +24,6 @@ from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.languages import CODES
 from dispatcher.market import Market, queries
-from dispatcher.market.state.travel_models import trips_of
 from dispatcher.measures.measures import Measures
 from geo.travel.models import StraightLine
 from gig.v1 import events_pb2 as events_pb
@@ -144,22 +143,6 @@ def test_a_policy_has_speeds_by_local_hour_and_a_trace_by_utc_hour(own_travel: b
     bench = Bench(adapt_policy(chosen, TraceMetadata("day", "generated", "a test"), of_trace, own_travel))
     metres, seconds = queries.travel(bench.market).leg(*HERE, *THERE, bench.now / SECOND)
     assert metres / seconds == pytest.approx(hour + 1)
-
-
-def test_learned_trips_move_to_their_hour_in_a_new_zone() -> None:
-    chosen = daily("")
-    chosen.travel.learned.CopyFrom(
-        policy_pb.LearnedTravel(resolution=8, prior_trips=10, straight_line={"circuity": 1.3, "speeds_mps": [8]})
-    )
-    bench = Bench(policy.checked(chosen))
-    bench.online()
-    bench.serve()
-    chosen.time_zone = NEW_YORK
-    bench.do(commands.SetPolicy(operator_id="olu", policy=chosen))
-    bench.serve("second")
-    hours = trips_of(queries.travel(bench.market)).known_hours()
-    assert ({row[2] for row in hours}, sum(row[3] for row in hours)) == ({17}, 2)
-    assert_recoverable(bench)
 
 
 @pytest.mark.parametrize("code", CODES)

@@ -89,7 +89,7 @@ def _is_ruled(path: FieldPath) -> bool:
 
 PATHS = [path for path in paths_of(policy_pb.Policy.DESCRIPTOR) if _is_ruled(path)]
 CHANGES = [(path, value) for path in PATHS for value in _values(path)]
-MODELS = ("straight_line", "learned", "planar")
+MODELS = ("straight_line", "planar")
 
 
 def _changed(chosen: policy_pb.Policy, path: FieldPath, value: Any) -> None:
@@ -113,12 +113,6 @@ def _checked(changes: list[tuple[FieldPath, Any]]) -> policy_pb.Policy | None:
         chosen.ClearField("nudges")
         chosen.matching.scheduling.ClearField("eta_lead")
         travel.planar.metres_per_minute = travel.planar.metres_per_minute or 300.0
-    if travel.HasField("learned"):
-        if not travel.learned.straight_line.speeds_mps:
-            travel.learned.straight_line.speeds_mps.append(5.0)
-        travel.learned.straight_line.circuity = travel.learned.straight_line.circuity or 1.2
-        travel.learned.resolution = travel.learned.resolution or 8
-        travel.learned.prior_trips = travel.learned.prior_trips or 1.0
     try:
         return policy.checked(chosen)
     except PolicyError:

@@ -129,12 +129,10 @@ def test_one_pickup_needs_jobs_from_one_place_and_no_offers_under_way() -> None:
         policy.checked(under_way)
 
 
-def test_a_learned_model_needs_one_speed_or_24() -> None:
+def test_a_straight_line_needs_one_speed_or_24() -> None:
     chosen = policy.load("plain")
-    chosen.travel.learned.resolution, chosen.travel.learned.prior_trips = 8, 5.0
-    chosen.travel.learned.straight_line.circuity = 1.3
-    chosen.travel.learned.straight_line.speeds_mps.extend([5.0, 6.0])
-    with pytest.raises(PolicyError, match=r"travel\.learned\.straight_line\.speeds_mps"):
+    chosen.travel.straight_line.speeds_mps.append(6.0)
+    with pytest.raises(PolicyError, match=r"travel\.straight_line\.speeds_mps"):
         policy.checked(chosen)
 
 

@@ -21,7 +21,6 @@ LINE = {"circuity": 1.3, "speeds_mps": [6.0]}
 MODELS = {
     "straight_line": LINE,
     "planar": {"metres_per_minute": 300},
-    "learned": {"straight_line": LINE, "resolution": 8, "prior_trips": 5},
     "roads": {"network": "city"},
 }
 
@@ -64,8 +63,8 @@ def test_remove_leaves_out_tables_lists_and_values_before_the_file_is_applied() 
         ({"remove": ["fares"]}, "fares: is required, and cannot be removed"),
         ({"remove": ["currency_code"]}, "currency_code: is required, and cannot be removed"),
         ({"remove": ["surge.cap_percent"]}, "surge.cap_percent: is required, and cannot be removed"),
-        ({"remove": ["travel.straight_line"]}, "travel.model: .*required: straight_line, planar, learned, roads"),
-        ({"travel": MODELS}, "travel.roads: cannot be combined with straight_line, planar, learned"),
+        ({"remove": ["travel.straight_line"]}, "travel.model: .*required: straight_line, planar, roads"),
+        ({"travel": MODELS}, "travel.roads: cannot be combined with straight_line, planar"),
         ({"currencyCode": "EUR"}, "changes from USD to EUR"),
     ],
 )

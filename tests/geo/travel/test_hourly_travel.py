@@ -5,9 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from geo.travel.evaluation import Trips
-from geo.travel.learned import HourlyTravel, fitted_hours
-from geo.travel.models import StraightLine
+from geo.travel.fitting import Trips, fitted_hours
+from geo.travel.models import HourlyTravel, StraightLine
 
 BASE = StraightLine(1.0, (10.0,))
 LEG = 40.0, -74.0, 40.02, -74.0

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from geo.travel.trips import interquartile_ratio
+from geo.travel.fitting import interquartile_ratio
 
 VALUES = st.floats(1e-3, 1e9)
 
@@ -28,9 +28,3 @@ def test_a_quarter_of_outliers_cannot_move_the_ratio_beyond_the_other_rows(corre
     expected = np.array([one for _, one in correct] + [one for _, one in outliers])
     ratios = [ratio for ratio, _ in correct]
     assert min(ratios) * (1 - 1e-9) <= interquartile_ratio(observed, expected) <= max(ratios) * (1 + 1e-9)
-
-
-def test_an_entry_can_have_the_weight_of_several_rows() -> None:
-    apart = interquartile_ratio(np.array([1.0, 2.0, 2.0, 2.0, 9.0]), np.ones(5))
-    together = interquartile_ratio(np.array([1.0, 6.0, 9.0]), np.array([1.0, 3.0, 1.0]), np.array([1.0, 3.0, 1.0]))
-    assert apart == pytest.approx(together) == pytest.approx(2.0)

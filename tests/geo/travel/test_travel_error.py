@@ -7,16 +7,14 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from geo.travel.evaluation import (
+from geo.travel.fitting import (
     Trips,
     errors,
     fitted_straight_line,
-    fitted_trip_times,
     predicted_s,
     split,
     without_implausible,
 )
-from geo.travel.learned import LearnedTravel
 from geo.travel.models import StraightLine
 
 
@@ -49,9 +47,8 @@ def test_each_model_has_smaller_errors_than_the_simpler_one() -> None:
     learn, test = split(city(6_000), 0.25)
     one_speed = StraightLine(1.3, (6.0,))
     hourly = fitted_straight_line(learn, 1.3)
-    learned = LearnedTravel(hourly, fitted_trip_times(learn, hourly, 7), 5.0)
-    mae = [errors(predicted_s(model, test), test.duration_s).mae_s for model in (one_speed, hourly, learned)]
-    assert mae[0] > mae[1] > mae[2]
+    mae = [errors(predicted_s(model, test), test.duration_s).mae_s for model in (one_speed, hourly)]
+    assert mae[0] > mae[1]
     assert hourly.speeds_mps[8] == pytest.approx(hourly.speeds_mps[12] / 2, rel=0.15)
 
 
@@ -65,11 +62,3 @@ def test_a_tenth_of_impossible_trips_hardly_changes_the_fit() -> None:
     assert len(wrong) == sum(honest.straight_m[row] >= 200 for row in possible)
     fitted, expected = fitted_straight_line(wrong, 1.3), fitted_straight_line(without_implausible(honest), 1.3)
     assert fitted.speeds_mps == pytest.approx(expected.speeds_mps, rel=0.1)
-
-
-def test_trips_beyond_the_models_bounds_are_not_learned_from() -> None:
-    honest = city(200)
-    straight = StraightLine(1.3, (6.0,))
-    slow = replace(honest, duration_s=honest.duration_s * 100)
-    assert fitted_trip_times(slow, straight, 7).known_pairs() == []
-    assert len(fitted_trip_times(honest, straight, 7).known_pairs()) > 100

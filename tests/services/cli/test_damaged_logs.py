@@ -118,10 +118,9 @@ def test_a_half_of_a_surrogate_pair_in_an_acknowledgement_is_reported(tmp_path: 
     assert "acks:1: client_id is not valid Unicode text" in result.stderr
 
 
-@pytest.mark.parametrize("command", [("travel", "fit"), ("travel", "evaluate")], ids=" ".join)
-def test_an_event_that_the_market_cannot_apply_is_named(tmp_path: Path, command: tuple[str, ...]) -> None:
+def test_an_event_that_the_market_cannot_apply_is_named(tmp_path: Path) -> None:
     write_log(tmp_path / "day.log", damaged(unknown_job))
-    line = explained(CLI.invoke(APP, [*command, str(tmp_path / "day.log")]))
+    line = explained(CLI.invoke(APP, ["travel", "fit", str(tmp_path / "day.log")]))
     assert "cannot be applied (KeyError): run gig log repair" in line
 
 

@@ -37,31 +37,28 @@ def run(*arguments: object):
     return CliRunner().invoke(app(), ["travel", *map(str, arguments)])
 
 
-def test_evaluate_compares_the_models_on_held_out_trips(log) -> None:
-    outcome = run("evaluate", log, "--json", "--held-out", 0.5)
+def test_fit_compares_the_models_on_held_out_trips(log) -> None:
+    outcome = run("fit", log, "--json")
     found = json.loads(outcome.stdout)
     assert found["trips"] == 40
-    assert [row["model"] for row in found["held_out"]] == ["the log's policy", "straight line, fitted", "learned"]
-    assert {(row["learned_from"], row["tested_on"]) for row in found["held_out"]} == {(20, 20)}
+    assert [row["model"] for row in found["held_out"]] == ["the log's policy", "straight line, fitted"]
+    assert {(row["learned_from"], row["tested_on"]) for row in found["held_out"]} == {(30, 10)}
     assert {"mae_s", "mape", "bias_s"} <= found["held_out"][0].keys()
-    assert "MAPE" in run("evaluate", log).stdout
+    assert "MAPE" in run("fit", log).stdout
 
 
-@pytest.mark.parametrize("kind", ["straight_line", "learned"])
-def test_the_output_of_fit_is_a_valid_travel_policy(log, kind) -> None:
+def test_the_output_of_fit_is_a_valid_travel_policy(log) -> None:
     text = run("fit", log).stdout
-    begin = text.index(f"[travel.{kind}]")
-    end = text.index("# or this") if kind == "straight_line" else text.rindex("]") + 1
-    pasted = tomllib.loads(text[begin:end])
+    pasted = tomllib.loads(text[: text.rindex("]") + 1])
     preset = policy.load("plain")
     preset.ClearField("travel")
     with_travel = json_format.ParseDict(pasted, preset)
-    assert policy.checked(with_travel).travel.WhichOneof("model") == kind
+    assert policy.checked(with_travel).travel.WhichOneof("model") == "straight_line"
 
 
 def test_a_log_without_trips_is_refused_with_the_reason(tmp_path) -> None:
     write_log(tmp_path / "short.log", Bench().log)
-    outcome = run("evaluate", tmp_path / "short.log")
+    outcome = run("fit", tmp_path / "short.log")
     assert outcome.exit_code == 1
     assert "has 0 direct trips" in outcome.stderr
 

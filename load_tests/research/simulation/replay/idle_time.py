@@ -15,8 +15,8 @@ from dispatcher.core.times import HOUR_US, SECOND, micros, span
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
 from geo.positions.cells import centre_of
+from geo.travel.fitting import FASTEST_MPS
 from geo.travel.models import great_circle_m
-from geo.travel.trips import FASTEST_MPS
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb

@@ -11,12 +11,26 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.core.times import SECOND
-from geo.travel.evaluation import Trips, without_implausible
-from geo.travel.learned import HourlyTravel, fitted_hours
-from geo.travel.models import EARTH_RADIUS_M, Planar, Profile, StraightLine, TravelTime, great_circle_m
+from geo.travel.fitting import (
+    LONGEST_M,
+    SHORTEST_M,
+    Trips,
+    fitted_hours,
+    interquartile_ratio,
+    plausible,
+    without_implausible,
+)
+from geo.travel.models import (
+    EARTH_RADIUS_M,
+    HOURS,
+    HourlyTravel,
+    Planar,
+    Profile,
+    StraightLine,
+    TravelTime,
+    great_circle_m,
+)
 from geo.travel.roads.table import RoadTable
-from geo.travel.trip_times import HOURS
-from geo.travel.trips import LONGEST_M, SHORTEST_M, interquartile_ratio, plausible
 from geo.units import Bools, Floats, Ints
 from load_tests.research.traces.columns import MISSING_US, floats, places_of, utc_us
 from load_tests.research.traces.errors import TraceError
@@ -48,7 +62,7 @@ def travel_of(trace: Trace) -> TravelTime:
     """Return the travel model of the trace's plane or judge, or one fitted to its recorded trips.
 
     Circuity is the ratio of recorded to great-circle distance. Each hour's speed is the ratio of distance to time. Both
-    come from the middle half of the plausible trips (see ``geo.travel.trips``).
+    come from the middle half of the plausible trips (see ``geo.travel.fitting``).
     """
     plane = trace.metadata.plane
     if plane is not None:

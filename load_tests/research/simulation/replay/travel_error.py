@@ -7,10 +7,8 @@ from dataclasses import asdict, dataclass
 import numpy as np
 import pyarrow as pa
 
-from geo.travel.evaluation import predicted_s
-from geo.travel.learned import fitted_hours
+from geo.travel.fitting import fitted_hours, plausible, predicted_s
 from geo.travel.roads.table import RoadTable
-from geo.travel.trips import plausible
 from geo.units import Floats
 from load_tests.research.simulation.replay.travel import (
     ENOUGH_TRIPS,

@@ -13,6 +13,7 @@ from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import FIRST, LAST, field_of, stops_of, with_stops
+from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.money.ledger_check import check_ledger
@@ -23,8 +24,6 @@ from tests.support.market.changes import accept, answer, dropoff, quote
 
 HOUR = 3600 * SECOND
 DELIVERY = types_pb2.JOB_KIND_DELIVERY
-LEARNED = """extends = "plain"
-travel.learned = { resolution = 8, prior_trips = 1.0, straight_line = { circuity = 1.2, speeds_mps = [5.5] } }"""
 EVERY_STOP = pytest.mark.parametrize("number", [FIRST, 1, LAST])
 ARRIVAL = {FIRST: ("ARRIVED", 0), 1: ("ARRIVED", 1), LAST: ("ARRIVED_AT_DROPOFF", 0)}
 END = {FIRST: ("PICKED_UP", 0), 1: ("COMPLETED", 1), LAST: ("COMPLETED", 0)}
@@ -188,10 +187,8 @@ def test_a_job_expires_at_the_end_of_its_pickup_window() -> None:
 @pytest.mark.parametrize("reports_first", [False, True])
 @pytest.mark.parametrize(("number", "field"), [(FIRST, "service_time"), (LAST, "service_time"), (LAST, "after")])
 def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports_first: bool) -> None:
-    chosen = policy.parse(LEARNED, "learned")
-
     def fare_and_eta(trips: int) -> tuple[int, int]:
-        bench = Bench(chosen)
+        bench = Bench()
         for trip in map(str, range(trips)):
             bench.online(trip)
             time = duration(1200 * SECOND) if field == "service_time" else timestamp(bench.now + 1900 * SECOND)
@@ -205,6 +202,7 @@ def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports
             bench.wait(1900 - early_s)
             bench.progress("COMPLETED", trip, trip)
             bench.do(commands.GoOffline(courier_id=trip))
+        assert not len(trips_of_log(bench.log)[0])
         bench.online(at=north(-3000))
         place(bench, order(between=False))
         bench.round()

@@ -17,7 +17,7 @@ from tests.support.kit import Bench, LatLng, spec
 
 # Time until the requested pickup, within the policy's lead time.
 SOON_S = 300
-MODELS = ("straight_line", "learned", "planar")
+MODELS = ("straight_line", "planar")
 DEGREES = st.tuples(st.floats(40.70, 40.80), st.floats(-74.02, -73.92))
 METRES = st.tuples(st.floats(0, 9_000), st.floats(0, 9_000))
 
@@ -34,12 +34,9 @@ def keeping(model: str, presets: str, speeds: list[float], service_s: float = 0.
         chosen.travel.planar.metres_per_minute = 60 * speeds[0]
         chosen.travel.planar.pickup_service.CopyFrom(duration(round(service_s * SECOND)))
         chosen.travel.planar.dropoff_service.CopyFrom(duration(round(service_s * SECOND / 3)))
-    line = chosen.travel.learned.straight_line if model == "learned" else chosen.travel.straight_line
-    if model == "learned":
-        chosen.travel.learned.resolution, chosen.travel.learned.prior_trips = 8, 5.0
-    if model != "planar":
-        line.circuity = 1.3
-        line.speeds_mps[:] = speeds
+    else:
+        chosen.travel.straight_line.circuity = 1.3
+        chosen.travel.straight_line.speeds_mps[:] = speeds
     return policy.checked(chosen)
 
 

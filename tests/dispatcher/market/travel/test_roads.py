@@ -37,11 +37,10 @@ def city(preset: str | policy_pb.Policy = "plain", **roads: object) -> Bench:
     return Bench(chosen, roads=Roads(**{"table": RiverCity()} | roads))
 
 
-def learning() -> policy_pb.Policy:
+def far_reaching() -> policy_pb.Policy:
     chosen = policy.load("plain")
     chosen.matching.max_reach.seconds = 3_600
-    straight = policy_pb.StraightLineTravel(circuity=1.3, speeds_mps=[5.5])
-    chosen.travel.learned.CopyFrom(policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=0.1))
+    chosen.travel.straight_line.circuity = 1.3
     return chosen
 
 
@@ -222,20 +221,16 @@ def test_the_time_of_a_slow_vehicle_is_not_judged_by_the_fast_road_of_cars(walk_
     assert any(fact.check == PLAUSIBILITY_CHECK_DURATION for fact in facts) == is_too_long
 
 
-def test_learned_corrections_apply_on_top_of_the_table_and_the_router() -> None:
+def test_speed_factors_apply_to_the_table_and_to_the_router() -> None:
     routes: dict[RouteQuery, Route] = {}
-    bench = city(learning(), routes=routes)
-    bench.online()
-    for number in range(8):
-        bench.serve(f"there-{number}", trip_s=2 * 910, dropoff=ACROSS)
-        bench.serve(f"back-{number}", trip_s=2 * 910, pickup=ACROSS, dropoff=HERE)
+    bench = city(policy.parse('extends = "plain"\ntravel.roads.speed_factors = [0.5]', "slow"), routes=routes)
     assert bench.place("by-table", dropoff=ACROSS).trip_duration.seconds == pytest.approx(2 * 910, rel=0.05)
     routes[TO_THE_OTHER_BANK] = Route(5_000, 800)
-    assert bench.place("by-router", dropoff=ACROSS).trip_duration.seconds == pytest.approx(2 * 800, rel=0.05)
+    assert bench.place("by-router", dropoff=ACROSS).trip_duration.seconds == 2 * 800
 
 
 def test_a_market_gains_and_loses_roads_when_it_resumes_and_its_log_needs_none() -> None:
-    bench = Bench(learning())
+    bench = Bench(far_reaching())
     bench.online()
     for number, (roads, metres) in enumerate([(Roads(RiverCity()), 5_000), (Roads(), 1_300)] * 2):
         bench.market = Market.restore(bench.market.snapshot())

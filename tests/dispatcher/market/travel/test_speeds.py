@@ -10,9 +10,9 @@ from dispatcher import policy
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import PositionDelta, queries
+from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.travel.speeds import model_mps, pace
 from geo.travel.models import one_great_circle_m
-from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from tests.support.kit import HERE, Bench, north
@@ -22,7 +22,6 @@ from tests.support.phones import PhoneBench
 CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
 PARCEL = {"kind": types_pb.JOB_KIND_DELIVERY, "dropoff": north(2000)}
 TRUSTED = "travel.trust_stated_speeds = true"
-LEARNED = "[travel.learned]\nresolution = 8\nprior_trips = 1.0\nstraight_line = {circuity = 1.2, speeds_mps = [5.5]}"
 BY_HOUR = f"travel.straight_line.speeds_mps = {[3.0 + hour for hour in range(24)]}"
 
 
@@ -44,7 +43,6 @@ def route_m(metres: float) -> float:
         ("", {"vehicle_type": CAR, "speed_mps": 60.0}, 5.5),
         (TRUSTED, {"vehicle_type": BICYCLE, "speed_mps": 9.0}, 9.0),
         (BY_HOUR, {"vehicle_type": BICYCLE}, 4.2),
-        (LEARNED, {"vehicle_type": FOOT}, 1.4),
         ('remove = ["travel.vehicle_speeds"]', {"vehicle_type": FOOT}, 5.5),
     ],
 )
@@ -125,13 +123,11 @@ def test_reach_is_a_time(speed_mps: float, offers: int) -> None:
 
 
 def test_a_walker_does_not_teach_the_market_that_cars_are_slow() -> None:
-    bench = Bench(plain(LEARNED))
+    bench = Bench(plain())
     bench.online(vehicle_type=FOOT)
     bench.serve(trip_s=route_m(2000) / 1.4, **PARCEL)
-    (completed,) = (event.job_completed for event in bench.log if event.HasField("job_completed"))
-    assert completed.trip_use == events_pb.TRIP_USE_LEARNED
     _, seconds = queries.travel(bench.market).leg(*HERE, *north(2000), bench.now / SECOND)
-    assert seconds == pytest.approx(route_m(2000) / 5.5, rel=0.01)
+    assert trips_of_log(bench.log)[0].duration_s.tolist() == pytest.approx([seconds], rel=0.01)
     bench.online("car")
     bench.place("second", **PARCEL)
     bench.round()

@@ -1,0 +1,36 @@
+"""A file that names a removed parameter is refused, and a logged policy that has one still loads."""
+
+from __future__ import annotations
+
+import pytest
+from google.protobuf.wrappers_pb2 import BytesValue
+
+from dispatcher import policy
+from dispatcher.core.errors import PolicyError
+from dispatcher.log.conversion import convert
+from dispatcher.policy.removed import REMOVED
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+
+@pytest.mark.parametrize("path", REMOVED)
+def test_a_file_with_a_removed_parameter_is_told_to_delete_it(path: str) -> None:
+    with pytest.raises(PolicyError, match="no longer exists: delete it") as refused:
+        policy.parse(f'extends = "plain"\n{path} = 1', "mine")
+    assert all(path.startswith(field) for field, _ in refused.value.violations)
+
+
+@pytest.mark.parametrize("kind", ["policy_set", "policy_announced"])
+def test_a_learned_travel_model_becomes_its_straight_line_with_a_warning(kind: str, caplog) -> None:
+    line = policy_pb.StraightLineTravel(circuity=1.4, speeds_mps=[7.0])
+    learned = BytesValue(value=line.SerializeToString()).SerializeToString()  # the line was field 1
+    event = events_pb.Event()
+    logged = getattr(event, kind).policy
+    logged.CopyFrom(policy.preset("plain"))
+    logged.travel.ParseFromString(bytes([3 << 3 | 2, len(learned)]) + learned)
+    convert(event)
+    assert policy.checked(logged).travel == policy_pb.TravelPolicy(straight_line=line)
+    assert "travel.learned" in caplog.text
+    caplog.clear()
+    convert(event)
+    assert not caplog.text
