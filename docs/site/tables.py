@@ -10,7 +10,7 @@ from services.analysis.tables.catalogue import CATALOGUE
 INTRODUCTION = """# Tables
 
 `gig tables` writes these tables as files, or loads them into a schema of a PostgreSQL database.
-[Analyse a market](../guides/analyse.md) explains both.
+[Analyse the data](../guides/experiments.md#analyse-the-data) explains both.
 
 The names are stable: later versions add columns only at the end of a table. Values without a meaning for a
 row are empty (`NULL`). Ids of people are pseudonyms unless you ask for the real ones.

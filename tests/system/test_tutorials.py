@@ -28,10 +28,10 @@ RUN = {
     "docs/tutorials/replay.md": ("compared/report.html", "hourly.html"),
     "docs/guides/experiments.md": (
         *("grid/frontier.html", "searched/frontier.html"),
-        *("what-if/report.html", "calibrated/calibration.html"),
+        *("what-if/report.html", "calibrated/calibration.html", "tables/jobs.parquet"),
     ),
     "docs/tutorials/measure.md": ("replayed/report.html",),
-    "docs/guides/reports.md": ("reports/notice-2026-01-05-2026-01-05-fr.pdf",),
+    "docs/guides/privacy.md": ("reports/notice-2026-01-05-2026-01-05-fr.pdf",),
     "docs/guides/plugins.md": ("compared/report.html", "replayed/report.html"),
 }
 PAGES = sorted(path for path in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))

@@ -174,15 +174,16 @@ def test_ctrl_c_ends_a_waiting_program_without_a_traceback(start: Start, name: s
     assert (program.returncode, errors) == (-signal.SIGINT, "")
 
 
-async def test_the_programs_of_the_guide_to_the_client_run(server: ServerProcess, tmp_path: Path) -> None:
-    people = {"ann": "client", "bo": "courier", "olu": "operator"}
+async def test_the_python_programs_of_the_guides_for_apps_run(server: ServerProcess, tmp_path: Path) -> None:
+    people = {"ann": "client", "bo": "courier"}
     tokens = {name: server.wallet.token(role, name) for name, role in people.items()}
     async with AsyncRiderClient(server.target, "ann", tokens["ann"]) as ann:
         waiting = await ann.place(ride((40.7527, -73.9772), (40.7580, -73.9855)))
-        guide = (ROOT / "docs/guides/python-client.md").read_text("utf-8")
+        names = ("connect", "courier-app", "deliveries", "scheduled-jobs")
+        guides = "".join((ROOT / f"docs/guides/{name}.md").read_text("utf-8") for name in names)
         programs = [
             *(f"{name}_token = {token!r}" for name, token in tokens.items()),
-            *re.findall(r"^```python\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL),
+            *re.findall(r"^```python\n(.*?)^```$", guides, re.MULTILINE | re.DOTALL),
         ]
         program = "\n".join(programs).replace("localhost:50051", server.target)
         command = partial(subprocess.run, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_S)

@@ -17,7 +17,9 @@ BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 async def test_the_commands_quote_place_and_watch_a_job(server: ServerProcess, tmp_path: Path) -> None:
     require_program("curl")
-    commands = "".join(BLOCK.findall((ROOT / "docs/guides/http.md").read_text("utf-8")))
+    guide = (ROOT / "docs/guides/connect.md").read_text("utf-8")
+    section = guide.partition("\n## Call over HTTP\n")[2].partition("\n## ")[0]
+    commands = "".join(BLOCK.findall(section))
     for printed, here in (
         ("127.0.0.1:9464", f"127.0.0.1:{server.http_port}"),
         (".venv/bin/gig", f"{sys.executable} -m services"),
