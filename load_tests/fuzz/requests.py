@@ -255,7 +255,7 @@ def _adjust(message: Any, rng: random.Random, job: job_pb.Job, role: str, now_s:
             message.content = b"\x89PNG\r\n\x1a\n" + message.content
         case "CreateSeriesRequest" | "ChangeSeriesRequest":
             message.spec.pickup_after.seconds = 3600
-        case "BatchInterveneRequest" if job.job_id and rng.random() < 0.8:
+        case "InterveneRequest" if job.job_id and rng.random() < 0.8:
             message.job_ids[:], message.courier_ids[:] = [job.job_id], []
             message.ClearField("selection")
         case "ConnectRequest":

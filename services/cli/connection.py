@@ -72,31 +72,19 @@ OPTIONS = {
     "statement": "--reason",
     "until_time": "--until",
 }
-# The command for each method that errors recommend.
-COMMANDS = {
-    "AdjustPay": "courier adjust-pay",
-    "AssignJob": "job assign",
-    "CancelJob": "job cancel",
-    "HandOverJob": "job hand-over",
-    "OpenReview": "review open",
-    "ReassignJob": "job reassign",
-    "RetryMatching": "job retry",
-    "UnassignJob": "job unassign",
-}
 
 
 def in_command_terms(error: str) -> str:
-    """Return an error of the server with options for fields, commands for methods, and amounts as people type them."""
+    """Return an error of the server with options for fields, and amounts as people type them."""
 
     def option(field: re.Match[str]) -> str:
         known = (name for name in OPTIONS if f"{field[0]}.".startswith((f"{name}.", f"{name}[")))
         return OPTIONS.get(max(known, key=len, default=""), field[0])
 
     error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", option, error)
-    error = re.sub(rf"\b({'|'.join(COMMANDS)})\b", lambda method: f"`gig {COMMANDS[method[0]]}`", error)
     error = re.sub(r"(--(?:amount|compensation): must be at most) \d+ \((.+?)\)", r"\1 \2", error)
     error = re.sub(r"^gig-market: (.*) in the metadata", r"--market: \1", error)
-    return error.replace("call `gig", "run `gig").replace("Set a delay", "Set a --delay")
+    return error.replace("Set a delay", "Set a --delay")
 
 
 @dataclass(frozen=True, slots=True)

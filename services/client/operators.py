@@ -140,70 +140,23 @@ class AsyncOperatorClient(AsyncClient):
 
     async def intervene(
         self, /, kind: transparency_pb.InterventionKind, reason: str, *, request_id: str = "", **details: Any
-    ) -> operations_pb.BatchInterveneResponse:
-        """Do the same to many jobs or couriers, and return a result for each.
+    ) -> operations_pb.InterveneResponse:
+        """Intervene in one or more jobs or shifts, and return a result for each. A refusal is in its result.
 
-        ``details``: the other fields of BatchInterveneRequest, such as ``job_ids``, ``selection`` or ``preview``.
+        ``details``: the other fields of InterveneRequest, such as ``job_ids``, ``selection`` or ``preview``.
 
         Example::
 
             operator.intervene(INTERVENTION_KIND_CANCEL_JOB, "the shop is closed", job_ids=["job-1"], preview=True)
         """
-        request = operations_pb.BatchInterveneRequest(
+        request = operations_pb.InterveneRequest(
             request_id=request_id or new_request_id(),
             operator_id=self._person_id,
             reason=reason,
             kind=kind,
             **with_timestamps(details),
         )
-        return await self._connection.call(self._connection.operations.BatchIntervene, request)
-
-    async def hand_over_job(
-        self,
-        job: AnyJob,
-        courier_id: str,
-        reason: str,
-        *,
-        evidence: str,
-        place: types_pb.Place | None = None,
-        accept: Sequence[str] = (),
-        request_id: str = "",
-    ) -> job_pb.Job:
-        """Give a job to another courier after the pickup. ``evidence``: how you know that they have agreed.
-
-        ``place``: where they take over; by default where the present courier is. ``accept``: names of constraints that
-        their plan may break.
-        """
-        assignment = operations_pb.Assignment(
-            courier_id=courier_id,
-            mode=transparency_pb.ASSIGNMENT_MODE_AGREED,
-            evidence=evidence,
-            accepted_violations=accept,
-        )
-        request = operations_pb.HandOverJobRequest(
-            **self._act(reason, request_id), job_id=job_id_of(job), assignment=assignment, handover_place=place
-        )
-        return (await self._connection.call(self._connection.operations.HandOverJob, request)).job
-
-    async def complete_job(
-        self,
-        job: AnyJob,
-        reason: str,
-        *,
-        step: courier_pb.ProgressStep = courier_pb.PROGRESS_STEP_COMPLETED,
-        stop: int = 0,
-        occurred_time: datetime | None = None,
-        request_id: str = "",
-    ) -> job_pb.Job:
-        """Complete a job for its courier, or record another ``step``, without codes or proofs.
-
-        ``stop``: a stop between pickup and drop-off, 1 for the first. ``occurred_time``: when it happened.
-        """
-        completion = operations_pb.Completion(step=step, stop=stop, **with_timestamps({"occurred_time": occurred_time}))
-        request = operations_pb.CompleteJobRequest(
-            **self._act(reason, request_id), job_id=job_id_of(job), completion=completion
-        )
-        return (await self._connection.call(self._connection.operations.CompleteJob, request)).job
+        return await self._connection.call(self._connection.operations.Intervene, request)
 
     async def report_ready(self, job: AnyJob, at: datetime | None = None, *, request_id: str = "") -> job_pb.Job:
         """Report for a shop that the goods of a delivery are ready, or that they will be ``at`` that time."""
@@ -214,35 +167,6 @@ class AsyncOperatorClient(AsyncClient):
             ready_time=timestamp(at, "at"),
         )
         return (await self._connection.call(self._connection.jobs.ReportReady, request)).job
-
-    async def adjust_pay(
-        self,
-        courier_id: str,
-        minor_units: int,
-        reason: str,
-        *,
-        job: AnyJob = "",
-        corrected_decision_id: str = "",
-        request_id: str = "",
-    ) -> str:
-        """Pay a courier an additional amount, and return the id of the decision.
-
-        ``minor_units``: may be negative only with ``corrected_decision_id``, to take back an earlier adjustment.
-        """
-        adjustment = operations_pb.PayAdjustment(
-            minor_units=minor_units, job_id=job_id_of(job), corrected_decision_id=corrected_decision_id
-        )
-        request = operations_pb.AdjustPayRequest(
-            **self._act(reason, request_id), courier_id=courier_id, adjustment=adjustment
-        )
-        return (await self._connection.call(self._connection.operations.AdjustPay, request)).decision_id
-
-    async def refund(self, job: AnyJob, reason: str, minor_units: int = 0, *, request_id: str = "") -> job_pb.Job:
-        """Return money to the client of an ended job. ``minor_units``: 0 for all that the client has paid."""
-        request = operations_pb.RefundRequest(
-            **self._act(reason, request_id), job_id=job_id_of(job), refund_minor_units=minor_units
-        )
-        return (await self._connection.call(self._connection.operations.Refund, request)).job
 
     def open_accounts(self) -> AsyncGenerator[types_pb.AccountBalance, None]:
         """Yield the accounts whose balance is not 0, the oldest first."""

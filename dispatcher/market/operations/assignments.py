@@ -41,7 +41,7 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
     job, chosen = state.job(command.job_id), command.assignment
     if job.state == lifecycle.SCHEDULED:
         if is_reserved(job) and job.reservation.courier_id != chosen.courier_id:
-            text = f"another courier has reserved job {job.job_id!r}: call ReassignJob to take it from them"
+            text = f"another courier has reserved job {job.job_id!r}: reassign it to take it from them"
             raise WrongState("JOB_STATE", text, job_id=job.job_id)
         _check_evidence(chosen)
         reserve_by_hand(state, job, command, now_us, drafts)
@@ -138,7 +138,7 @@ def _check_releasable(job: job_pb.Job) -> None:
     except WrongState as error:
         text = (
             f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: "
-            "you can take a job from its courier only between the acceptance and the pickup. After it, call HandOverJob"
+            "you can take a job from its courier only between the acceptance and the pickup. After it, hand it over"
         )
         raise WrongState(error.reason, text, **error.metadata) from error
 

@@ -88,7 +88,7 @@ def _check(job: job_pb.Job, chosen: commands.Assignment) -> None:
     """Raise a DispatchError unless the job is picked up, and another courier has agreed to take it."""
     if job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
-        advice = ". Before it, call ReassignJob" if job.state in lifecycle.HELD else ""
+        advice = ". Before it, reassign the job" if job.state in lifecycle.HELD else ""
         raise WrongState("JOB_STATE", text + advice, job_id=job.job_id)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)

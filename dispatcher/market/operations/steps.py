@@ -47,7 +47,7 @@ def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int,
     if command.nobody_there and command.step != FAILED:
         raise InvalidField("completion.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
     if command.step == FAILED and is_open(job, FIRST):
-        text = f"job {job.job_id!r} is not picked up: record the pickup first, or call UnassignJob or CancelJob"
+        text = f"job {job.job_id!r} is not picked up: record the pickup first, or unassign or cancel the job"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     previous_us = previous_step_us(job)
     at_us = _checked_time(state, command.occurred_us, previous_us, now_us)
@@ -115,9 +115,9 @@ def _check_held(job: job_pb.Job) -> None:
         return
     text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}"
     if job.state in lifecycle.UNASSIGNED:
-        text += " and has no courier: call AssignJob first, or pay an offline courier with AdjustPay and cancel the job"
+        text += " and has no courier: assign it first, or adjust an offline courier's pay and cancel the job"
     elif job.state == lifecycle.EXPIRED:
-        text += ": call RetryMatching first"
+        text += ": retry its matching first"
     elif lifecycle.is_lost(job):
         text += ": the market has ended it after losing contact. If it was done, complete the whole job"
     raise WrongState("JOB_STATE", text, job_id=job.job_id, state=lifecycle.state_name(job.state))

@@ -50,7 +50,7 @@ def minor_units(option: str, amount: str, currency: str, *, may_be_zero: bool = 
 
 
 STATES = [name for number, name in value_names(job_pb.JobState).items() if number]
-# The most ids that one call of BatchIntervene takes.
+# The most ids that one call of Intervene takes.
 MAX_IDS = 500
 YEAR_MINUTES = 366 * 24 * 60
 
@@ -89,7 +89,7 @@ class Desk:
 class Batch:
     """The items of an intervention, its author and its reason.
 
-    ``items``: for each call, the fields of BatchInterveneRequest that name its items.
+    ``items``: for each call, the fields of InterveneRequest that name its items.
     """
 
     server: RunningServer
@@ -112,7 +112,7 @@ class Batch:
 
         ``outcome``: returns what has happened to the item with an id.
         """
-        response = pb.BatchInterveneResponse()
+        response = pb.InterveneResponse()
         for items in self.items:
             with self.server.client("operator", self.operator) as client:
                 part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
@@ -128,7 +128,7 @@ class Batch:
         count = plural(len(response.results), "item")
         report_violations(() if self.as_json else refused, len(refused), f"of {count} refused")
 
-    def _show(self, response: pb.BatchInterveneResponse, outcome: Callable[[str], str]) -> None:
+    def _show(self, response: pb.InterveneResponse, outcome: Callable[[str], str]) -> None:
         for result in response.results:
             if not result.error:
                 text = " ".join(result.effects) if self.preview else outcome(result.id)

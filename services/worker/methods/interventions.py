@@ -1,4 +1,4 @@
-"""Turn requests of operators into commands: for one job or courier, and for each item of a batch."""
+"""Turn requests of operators into a command for each job or courier."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
-from services.worker.methods.past_jobs import intervene, with_past_job
+from services.worker.methods.past_jobs import current_job, intervene, with_past_job
 
 # --- Commands
 
@@ -221,34 +221,37 @@ def _begins_in(job: job_pb.Job, name: str, zones: ZoneSet) -> bool:
     return any(zone.name == name for zone in zones.at(at.latitude, at.longitude))
 
 
-# --- BatchIntervene
+# --- Intervene
 
 # Largest number of items of a call, and how many of them wait for the log together.
 MAX_ITEMS, TOGETHER = 500, 20
+# Only so many results hold their job, so that the response is not too large to send.
+MAX_JOBS = 100
 ADJUST_PAY, REFUND = transparency_pb.INTERVENTION_KIND_ADJUST_PAY, transparency_pb.INTERVENTION_KIND_REFUND
-_ABOUT_COURIERS = frozenset(
-    {transparency_pb.INTERVENTION_KIND_SEND_NOTICE, transparency_pb.INTERVENTION_KIND_END_SHIFT, ADJUST_PAY}
-)
+END_SHIFT = transparency_pb.INTERVENTION_KIND_END_SHIFT
+_ABOUT_COURIERS = frozenset({transparency_pb.INTERVENTION_KIND_SEND_NOTICE, END_SHIFT, ADJUST_PAY})
 
 
-async def intervene_in_each(served: ServedMarket, call: Call[pb.BatchInterveneRequest]) -> pb.BatchInterveneResponse:
+async def intervene_in_each(served: ServedMarket, call: Call[pb.InterveneRequest]) -> pb.InterveneResponse:
     """Carry out the intervention for each item. A refused item does not stop the others.
 
     Raises MarketUnavailable if the market stops meanwhile. The same call then continues where this one ended.
     """
     request = call.request
     if request.kind not in MAKERS:
-        raise InvalidField("kind", "cannot be done to many items: call the method for one item")
+        raise InvalidField("kind", "has a method of its own in OperationsService: call that method")
     items, refused = await served.read(lambda market: (items_of(market, request), _without_courier(market, request)))
     one = _preview if request.preview else _act
     results: list[pb.InterventionResult] = []
     chosen = items[:MAX_ITEMS]
     for start in range(0, len(chosen), TOGETHER):
         results += await asyncio.gather(*(one(served, call, item_id) for item_id in chosen[start : start + TOGETHER]))
-    return pb.BatchInterveneResponse(results=results + refused, left_out=max(len(items) - MAX_ITEMS, 0))
+    for result in results[MAX_JOBS:]:
+        result.ClearField("job")
+    return pb.InterveneResponse(results=results + refused, left_out=max(len(items) - MAX_ITEMS, 0))
 
 
-def items_of(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
+def items_of(market: Market, request: pb.InterveneRequest) -> list[str]:
     """Return the ids of the jobs or couriers. Raise InvalidField unless exactly one field names them."""
     about_couriers = request.kind in _ABOUT_COURIERS
     is_set = {
@@ -276,7 +279,7 @@ def items_of(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
     return courier_ids
 
 
-def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[pb.InterventionResult]:
+def _without_courier(market: Market, request: pb.InterveneRequest) -> list[pb.InterventionResult]:
     """Return a refusal for each named job without a courier, if the intervention applies to couriers."""
     if request.kind not in _ABOUT_COURIERS:
         return []
@@ -286,19 +289,30 @@ def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[
     return [_refused(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
 
 
-async def _act(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
+async def _act(served: ServedMarket, call: Call[pb.InterveneRequest], item_id: str) -> pb.InterventionResult:
     whole = identity_of(call)
     # Each item has its own idempotency key, so that a repeated call does only what is left.
     identity = whole._replace(name=(item_id, *whole.name))
+    kind = call.request.kind
+
+    def done(market: Market) -> pb.InterventionResult:
+        return pb.InterventionResult(
+            id=item_id,
+            job=None if kind in _ABOUT_COURIERS else queries.find_job(market, item_id),
+            courier=market.courier_view(item_id) if kind == END_SHIFT else None,
+            decision_id=market.subject(identity) if kind == ADJUST_PAY else None,
+        )
+
     try:
-        command = command_of(served, call, call.request.kind, item_id, identity)
-        subject_id = await intervene(served, command, lambda market: market.subject(identity))
+        result = await intervene(served, command_of(served, call, kind, item_id, identity), done)
     except DispatchError as error:
         return _refused(item_id, error)
-    return pb.InterventionResult(id=item_id, decision_id=subject_id if call.request.kind == ADJUST_PAY else None)
+    if kind not in _ABOUT_COURIERS and not result.HasField("job") and (past := await current_job(served, item_id)):
+        result.job.CopyFrom(past)
+    return result
 
 
-async def _preview(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
+async def _preview(served: ServedMarket, call: Call[pb.InterveneRequest], item_id: str) -> pb.InterventionResult:
     """Return what the intervention would do now. Changes nothing."""
     language = await language_of(call)
 
@@ -325,5 +339,9 @@ def _refused(item_id: str, error: DispatchError) -> pb.InterventionResult:
         raise error
     constraints = error.metadata.get("constraints", "").split(", ") if error.reason == "PLAN_VIOLATIONS" else ()
     return pb.InterventionResult(
-        id=item_id, error=error.message, error_reason=error.reason, broken_constraints=constraints
+        id=item_id,
+        error=error.message,
+        error_reason=error.reason,
+        broken_constraints=constraints,
+        error_field=error.metadata.get("field"),
     )

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from typing import Any
 
 from dispatcher.core import commands
 from dispatcher.core.errors import NotFound
-from dispatcher.core.messages import copied
 from dispatcher.core.times import micros
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
@@ -16,32 +14,18 @@ from dispatcher.languages import Language
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import types_pb2 as types_pb
-from gig.v1.transparency_service_pb2 import (
-    INTERVENTION_KIND_ADJUST_PAY,
-    INTERVENTION_KIND_ASSIGN_JOB,
-    INTERVENTION_KIND_CHANGE_STOP,
-    INTERVENTION_KIND_COMPLETE_JOB,
-    INTERVENTION_KIND_END_SHIFT,
-    INTERVENTION_KIND_HAND_OVER_JOB,
-    INTERVENTION_KIND_REASSIGN_JOB,
-    INTERVENTION_KIND_REFUND,
-    INTERVENTION_KIND_RETRY_MATCHING,
-    INTERVENTION_KIND_UNASSIGN_JOB,
-    InterventionKind,
-)
 from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods import months
-from services.worker.methods.interventions import command_of, intervene_in_each
+from services.worker.methods.interventions import intervene_in_each
 from services.worker.methods.language import language_of
-from services.worker.methods.past_jobs import current_job, intervene
+from services.worker.methods.past_jobs import current_job
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import CourierViews
 from services.worker.views.board import Board, list_candidates
@@ -84,79 +68,6 @@ class OperationsService:
     def __init__(self, served: ServedMarket, live_jobs: LiveJobs, sessions: Sessions, couriers: CourierViews) -> None:
         self._served = served
         self._live_jobs, self._sessions, self._couriers = live_jobs, sessions, couriers
-
-    async def cancel_job(
-        self, call: Call[operations_pb.OperationsServiceCancelJobRequest]
-    ) -> operations_pb.OperationsServiceCancelJobResponse:
-        request = call.request
-        command = commands.CancelJobByOperator(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            job_id=request.job_id,
-            fault=request.fault,
-        )
-        return await self._served.submit(
-            command,
-            lambda market: operations_pb.OperationsServiceCancelJobResponse(job=queries.job(market, request.job_id)),
-        )
-
-    async def send_notice(self, call: Call[operations_pb.SendNoticeRequest]) -> operations_pb.SendNoticeResponse:
-        request = call.request
-        command = commands.SendNotice(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            courier_id=request.courier_id,
-            notice=request.notice,
-        )
-        return await self._served.submit(command, lambda _market: operations_pb.SendNoticeResponse())
-
-    async def assign_job(self, call: Call[operations_pb.AssignJobRequest]) -> operations_pb.AssignJobResponse:
-        return operations_pb.AssignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_ASSIGN_JOB))
-
-    async def unassign_job(self, call: Call[operations_pb.UnassignJobRequest]) -> operations_pb.UnassignJobResponse:
-        return operations_pb.UnassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_UNASSIGN_JOB))
-
-    async def reassign_job(self, call: Call[operations_pb.ReassignJobRequest]) -> operations_pb.ReassignJobResponse:
-        return operations_pb.ReassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_REASSIGN_JOB))
-
-    async def hand_over_job(self, call: Call[operations_pb.HandOverJobRequest]) -> operations_pb.HandOverJobResponse:
-        return operations_pb.HandOverJobResponse(job=await self._change_job(call, INTERVENTION_KIND_HAND_OVER_JOB))
-
-    async def retry_matching(
-        self, call: Call[operations_pb.RetryMatchingRequest]
-    ) -> operations_pb.RetryMatchingResponse:
-        return operations_pb.RetryMatchingResponse(job=await self._change_job(call, INTERVENTION_KIND_RETRY_MATCHING))
-
-    async def change_stop(self, call: Call[operations_pb.ChangeStopRequest]) -> operations_pb.ChangeStopResponse:
-        return operations_pb.ChangeStopResponse(job=await self._change_job(call, INTERVENTION_KIND_CHANGE_STOP))
-
-    async def complete_job(self, call: Call[operations_pb.CompleteJobRequest]) -> operations_pb.CompleteJobResponse:
-        job_id = call.request.job_id
-        command = command_of(self._served, call, INTERVENTION_KIND_COMPLETE_JOB, job_id, identity_of(call))
-        await intervene(self._served, command, lambda _market: None)
-        return operations_pb.CompleteJobResponse(job=await current_job(self._served, job_id))
-
-    async def end_shift(self, call: Call[operations_pb.EndShiftRequest]) -> operations_pb.EndShiftResponse:
-        courier_id = call.request.courier_id
-        command = command_of(self._served, call, INTERVENTION_KIND_END_SHIFT, courier_id, identity_of(call))
-        return await self._served.submit(
-            command, lambda market: operations_pb.EndShiftResponse(courier=market.courier_view(courier_id))
-        )
-
-    async def adjust_pay(self, call: Call[operations_pb.AdjustPayRequest]) -> operations_pb.AdjustPayResponse:
-        identity = identity_of(call)
-        command = command_of(self._served, call, INTERVENTION_KIND_ADJUST_PAY, call.request.courier_id, identity)
-        return await intervene(
-            self._served, command, lambda market: operations_pb.AdjustPayResponse(decision_id=market.subject(identity))
-        )
-
-    async def refund(self, call: Call[operations_pb.RefundRequest]) -> operations_pb.RefundResponse:
-        job_id = call.request.job_id
-        command = command_of(self._served, call, INTERVENTION_KIND_REFUND, job_id, identity_of(call))
-        await intervene(self._served, command, lambda _market: None)
-        return operations_pb.RefundResponse(job=await current_job(self._served, job_id))
 
     async def list_open_accounts(
         self, call: Call[operations_pb.ListOpenAccountsRequest]
@@ -292,16 +203,8 @@ class OperationsService:
             lambda market: operations_pb.SetClientLimitsResponse(status=queries.client_limit_status(market, client_id)),
         )
 
-    async def batch_intervene(
-        self, call: Call[operations_pb.BatchInterveneRequest]
-    ) -> operations_pb.BatchInterveneResponse:
+    async def intervene(self, call: Call[operations_pb.InterveneRequest]) -> operations_pb.InterveneResponse:
         return await intervene_in_each(self._served, call)
-
-    async def _change_job(self, call: Call[Any], kind: InterventionKind) -> job_pb.Job:
-        """Carry out an intervention in the job of a request, and return the job after it."""
-        job_id = call.request.job_id
-        command = command_of(self._served, call, kind, job_id, identity_of(call))
-        return await intervene(self._served, command, lambda market: copied(queries.job(market, job_id)))
 
     async def list_jobs(
         self, call: Call[operations_lists_pb.OperationsServiceListJobsRequest]

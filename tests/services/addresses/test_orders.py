@@ -11,7 +11,6 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import contained
 from gig.v1 import job_service_pb2 as pb
-from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1.types_pb2 import Place
 from services.addresses.geocoders import Geocoder
 from services.calls.bus import MarketEntry
@@ -23,6 +22,7 @@ from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.choice import market_of
 from tests.support.addresses import ALDOSA, BIXES, beside
 from tests.support.hand_market import hand_market
+from tests.support.interventions import intervene
 from tests.support.signing import WALLET
 
 HOUSE, HOSPITAL = "7 Carrer Major", "hospital vell"
@@ -41,10 +41,8 @@ async def test_orders_stops_changes_corrections_and_series_take_addresses(rider,
     change = await rider.quote_change(job, dropoff="Carrer Major 5, Bixes")
     assert point(change.spec.dropoff) == beside(BIXES, 0.2, 1)
     correction = {"stop": "STOP_KIND_PICKUP", "place": {"address": "Carrer Major 7a"}}
-    request = operations_pb.ChangeStopRequest(
-        request_id="correct", operator_id="olga", reason="Next door", job_id=job.job_id, change=correction
-    )
-    assert point((await market.operations.ChangeStop(request)).job.spec.pickup) == beside(ALDOSA, 0.2, 3)
+    corrected = await intervene(market.operations, "CHANGE_STOP", job.job_id, change=correction)
+    assert point(corrected.job.spec.pickup) == beside(ALDOSA, 0.2, 3)
     first = datetime.fromtimestamp(market.clock.now() // 1_000_000, UTC) + timedelta(days=2)
     daily = Recurrence(rule="FREQ=DAILY", time_zone="UTC")
     series = await rider.create_series(ride(HOUSE, HOSPITAL, pickup_after=first), daily)

@@ -50,10 +50,10 @@ def test_an_unknown_field_of_a_policy_is_refused() -> None:
 @pytest.mark.parametrize(
     ("method", "content", "refused"),
     [
-        ("OperationsService/BatchIntervene", {"preveiw": True}, ["preveiw"]),
-        ("OperationsService/BatchIntervene", {"selection": {"olderThen": "60s"}}, ["selection.olderThen"]),
-        ("OperationsService/BatchIntervene", {"preview": True, "previewRows": 5}, []),
-        ("OperationsService/Refund", {"minorUnits": 100}, ["minorUnits"]),
+        ("OperationsService/Intervene", {"preveiw": True}, ["preveiw"]),
+        ("OperationsService/Intervene", {"selection": {"olderThen": "60s"}}, ["selection.olderThen"]),
+        ("OperationsService/Intervene", {"preview": True, "previewRows": 5}, []),
+        ("OperationsService/Intervene", {"minorUnits": 100}, ["minorUnits"]),
         ("OperationsService/SettleAccount", {"minor_unit": 100}, ["minor_unit"]),
         ("OversightService/SetZones", {"ValidateOnly": True}, ["ValidateOnly"]),
         ("JobService/CancelJob", {"reasons": []}, []),

@@ -24,6 +24,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.worker.host.live_jobs import Column
 from services.worker.views.board import CANDIDATES, groups_of
 from tests.support.hand_market import HandMarket, hand_market
+from tests.support.interventions import intervene
 from tests.support.kit import spec
 from tests.support.signing import caller
 from tests.support.stream import go_online
@@ -58,10 +59,7 @@ async def online(market: HandMarket, courier_id: str, north: float = 0.0) -> Non
 
 async def assign(market: HandMarket, job_id: str, courier_id: str, mode: str = "AGREED") -> None:
     chosen = operations_pb.Assignment(courier_id=courier_id, mode=f"ASSIGNMENT_MODE_{mode}", evidence="by phone")
-    request = operations_pb.AssignJobRequest(
-        request_id=job_id, operator_id="olu", reason="it fits", job_id=job_id, assignment=chosen
-    )
-    await market.operations.AssignJob(request, metadata=OLU)
+    await intervene(market.operations, "ASSIGN_JOB", job_id, assignment=chosen)
 
 
 async def board(market: HandMarket, size: int = 0) -> pb.WatchBoardResponse:

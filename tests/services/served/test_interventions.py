@@ -12,14 +12,15 @@ from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.log.verification import violations
+from dispatcher.market import queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.cli.main import app
-from services.client import AsyncOperatorClient
 from tests.support.hand_market import HandMarket, hand_market
+from tests.support.interventions import agreed, intervene
 from tests.support.kit import HERE
 from tests.support.signing import WALLET, caller
 from tests.support.steps import export
@@ -53,16 +54,16 @@ async def test_after_a_handover_each_courier_sees_only_their_own_part(served) ->
         await bo.report(job_id, "PICKED_UP")
         cy = CourierClient(market.couriers, "second-cy")
         await cy.online(HERE)
-        olu = AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", token=WALLET.token("operator", "olu"))
         for _ in range(2):
-            await olu.hand_over_job(job_id, "second-cy", "flat tyre", evidence="on the phone", request_id="one")
+            await intervene(
+                market.operations, "HAND_OVER_JOB", job_id, assignment=agreed("second-cy"), request_id="one"
+            )
         seen = await bo.until(lambda message: message.HasField("courier") and not message.courier.job_ids)
         assert "second-cy" not in str(seen)
         assert (await cy.job("PICKED_UP")).stops[0].HasField("handover_time")
         shown = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
         assert (shown.courier_id, shown.HasField("courier")) == ("second-cy", True)
-        await olu.complete_job(job_id, "phone dead")
-        await olu.close()
+        await intervene(market.operations, "COMPLETE_JOB", job_id)
         for own, other in (("first-bo", "second-cy"), ("second-cy", "first-bo")):
             data = json.dumps(await export(market.transparency, "courier", own))
             assert job_id in data
@@ -82,13 +83,13 @@ async def test_an_operator_completes_a_job_whose_phone_died_before_the_pickup(se
             await market.pass_(300)
         assert (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.state == job_pb2.JOB_STATE_QUEUED
         kind = transparency_pb.INTERVENTION_KIND_COMPLETE_JOB
-        preview = pb.BatchInterveneRequest(**BY, kind=kind, job_ids=[job_id], preview=True)
-        assert "gets the job back" in (await market.operations.BatchIntervene(preview)).results[0].effects[0]
+        preview = pb.InterveneRequest(**BY, kind=kind, job_ids=[job_id], preview=True)
+        assert "gets the job back" in (await market.operations.Intervene(preview)).results[0].effects[0]
         in_german = (*caller("operator", "olu"), ("accept-language", "de"))
         preview.kind = transparency_pb.INTERVENTION_KIND_CANCEL_JOB
-        (result,) = (await market.operations.BatchIntervene(preview, metadata=in_german)).results
+        (result,) = (await market.operations.Intervene(preview, metadata=in_german)).results
         assert "Der Auftrag #1 wird storniert." in result.effects
-        job = (await market.operations.CompleteJob(pb.CompleteJobRequest(**BY, job_id=job_id))).job
+        job = (await intervene(market.operations, "COMPLETE_JOB", job_id)).job
         assert (job.state, job.courier_id) == (job_pb2.JOB_STATE_COMPLETED, "first-bo")
         assert (job.money.pay_minor_units, job.money.held_minor_units) == (job.pay.total.minor_units, 0)
         await assert_sound(market)
@@ -100,11 +101,26 @@ async def test_a_job_that_has_left_the_memory_is_queued_again_and_listed(served)
         for number in (2, 3):
             await market.pass_(2 * 3600)
             await market.jobs.PlaceJob(place_request("ann", HERE, number))
-        request = pb.RetryMatchingRequest(**BY, job_id=job_id, delay=timedelta(minutes=5))
-        assert (await market.operations.RetryMatching(request)).job.state == job_pb2.JOB_STATE_QUEUED
+        retried = await intervene(market.operations, "RETRY_MATCHING", job_id, delay=timedelta(minutes=5))
+        assert retried.job.state == job_pb2.JOB_STATE_QUEUED
         listed = (await market.jobs.ListJobs(job_pb.ListJobsRequest(client_id="ann"))).jobs
         assert [job.state for job in listed if job.job_id == job_id] == [job_pb2.JOB_STATE_QUEUED]
         await assert_sound(market)
+
+
+async def test_a_refund_returns_a_job_that_has_left_the_memory_and_a_refusal_names_its_field(served) -> None:
+    async with served as market:
+        bo, job_id = await accepted(market)
+        bo.cut()
+        await intervene(market.operations, "COMPLETE_JOB", job_id)
+        while queries.find_job(market.host.served.market, job_id):
+            await market.pass_(24 * 3600)
+            await market.jobs.PlaceJob(place_request("ann", HERE, market.clock.now()))
+        refunded = await intervene(market.operations, "REFUND", job_id, refund_minor_units=150)
+        assert refunded.job.money.refunded_minor_units == 150
+        request = pb.InterveneRequest(**BY, kind="INTERVENTION_KIND_REFUND", job_ids=[job_id], refund_minor_units=10**6)
+        (result,) = (await market.operations.Intervene(request)).results
+        assert (result.error_field, result.HasField("job")) == ("refund_minor_units", False)
 
 
 async def test_commands_say_when_a_job_expires_or_begins_and_how_to_release_held_money(served) -> None:

@@ -138,7 +138,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
             if job_id in queries.jobs(coop.market.host.served.market):
                 await coop.tip(job_id, client_id)
         case ("refund",):
-            await coop.olu.refund(job_id, "cold", 150)
+            await coop.olu.intervene("INTERVENTION_KIND_REFUND", "cold", job_ids=[job_id], refund_minor_units=150)
         case ("adjust",):
             await coop.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))
         case ("release",) if queries.reviews(coop.market.host.served.market):

@@ -69,7 +69,10 @@ async def jobs(desk: Desk) -> AsyncIterator[dict[str, job_pb.Job]]:
     lost = await taken(jan, 1, "PICKED_UP")
     jan.cut()
     anna = await desk.courier("anna", HERE)
-    done = await desk.olu.complete_job(await taken(anna, 2), "the recipient called")
+    ids = [(await taken(anna, 2)).job_id]
+    done = (
+        (await desk.olu.intervene("INTERVENTION_KIND_COMPLETE_JOB", "the recipient called", job_ids=ids)).results[0].job
+    )
     en_route = await taken(anna, 3)
     marc = await desk.courier("marc", (HERE[0] - 0.004, HERE[1]))
     offered = await order(desk, 4)

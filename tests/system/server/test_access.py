@@ -38,7 +38,6 @@ from tests.support.stream import CourierClient, go_online, place_request
 DENIED = {grpc.StatusCode.PERMISSION_DENIED}
 UNAUTHENTICATED = {grpc.StatusCode.UNAUTHENTICATED}
 PERIOD = {"person_id": "x", "account": "ACCOUNT_CLIENT", "last_sequence": 1}
-ASSIGNMENT = operations_pb.Assignment(courier_id="x", mode="ASSIGNMENT_MODE_OFFER")
 REPEATED = {"spec": spec(), "recurrence": {"rule": "FREQ=DAILY", "time_zone": "UTC"}}
 
 
@@ -142,30 +141,9 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         ),
         "OversightService/SetPolicy": oversight_pb.SetPolicyRequest(request_id="cross", operator_id=person, policy=yen),
         "OversightService/SetZones": oversight_pb.SetZonesRequest(request_id="cross", operator_id=person, geojson="{}"),
-        "OperationsService/CancelJob": operations_pb.OperationsServiceCancelJobRequest(
-            request_id="cross", operator_id=person, reason="look", job_id="x"
-        ),
-        "OperationsService/SendNotice": operations_pb.SendNoticeRequest(
-            request_id="cross", operator_id=person, reason="look", courier_id="x", notice="hello"
-        ),
-        **{
-            f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", job_id="x", **more)
-            for name, kind, more in (
-                ("AssignJob", operations_pb.AssignJobRequest, {"assignment": ASSIGNMENT}),
-                ("UnassignJob", operations_pb.UnassignJobRequest, {}),
-                ("ReassignJob", operations_pb.ReassignJobRequest, {"assignment": ASSIGNMENT}),
-                ("CompleteJob", operations_pb.CompleteJobRequest, {}),
-                ("HandOverJob", operations_pb.HandOverJobRequest, {"assignment": ASSIGNMENT}),
-                ("RetryMatching", operations_pb.RetryMatchingRequest, {}),
-                ("ChangeStop", operations_pb.ChangeStopRequest, {"change": {"stop": 1, "place": spec().pickup}}),
-            )
-        },
         **{
             f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", **more)
             for name, kind, more in (
-                ("EndShift", operations_pb.EndShiftRequest, {"courier_id": "x"}),
-                ("AdjustPay", operations_pb.AdjustPayRequest, {"courier_id": "x", "adjustment": {"minor_units": 1}}),
-                ("Refund", operations_pb.RefundRequest, {"job_id": "x"}),
                 ("SettleAccount", operations_pb.SettleAccountRequest, {"person_id": "x"}),
                 ("SettleMonth", months_pb.SettleMonthRequest, {"month": "2027-01", "periods": [PERIOD]}),
                 ("SetClientTariff", operations_pb.SetClientTariffRequest, {"client_id": "x"}),
@@ -182,7 +160,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "AccessService/ListDevices": access_pb.ListDevicesRequest(person_id=person),
         "AccessService/SignOut": access_pb.SignOutRequest(request_id="cross", operator_id=person, person_id="guest"),
         "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
-        "OperationsService/BatchIntervene": operations_pb.BatchInterveneRequest(
+        "OperationsService/Intervene": operations_pb.InterveneRequest(
             request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]
         ),
         "OversightService/SetBlock": oversight_pb.SetBlockRequest(

@@ -24,6 +24,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1.operations_service_pb2 import InterveneRequest
 from services.calls.access import PAGES, PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
@@ -187,27 +188,30 @@ def assignment(courier_id: str) -> dict[str, Any]:
     return {"assignment": {"courier_id": courier_id} | agreed}
 
 
+def interventions(dealings: dict[str, str]) -> list[dict[str, Any]]:
+    """Return the fields of a request for each kind of intervention whose result has a job or a courier."""
+    place = {"position": {"latitude": 35.02, "longitude": 150.0}}
+    change = {"stop": "STOP_KIND_DROPOFF", "accept_late": True, "place": place}
+    kinds: dict[str, dict[str, Any]] = {
+        "ASSIGN_JOB": {"job_ids": [dealings["waiting"]]} | assignment("audited-ed"),
+        "CANCEL_JOB": {"job_ids": [dealings["seen"]]},
+        "CHANGE_STOP": {"job_ids": [dealings["job"]], "change": change},
+        "COMPLETE_JOB": {"job_ids": [dealings["job"]], "completion": {"step": "PROGRESS_STEP_ARRIVED"}},
+        "END_SHIFT": {"courier_ids": ["audited-fy"]},
+        "HAND_OVER_JOB": {"job_ids": [dealings["aboard"]]} | assignment("audited-io"),
+        "REASSIGN_JOB": {"job_ids": [dealings["waiting"]]} | assignment("audited-di"),
+        "REFUND": {"job_ids": [dealings["cash"]], "refund_minor_units": 1},
+        "RETRY_MATCHING": {"job_ids": [dealings["ignored"]]},
+        "UNASSIGN_JOB": {"job_ids": [dealings["waiting"]]},
+    }
+    return [{"kind": f"INTERVENTION_KIND_{kind}"} | fields for kind, fields in kinds.items()]
+
+
 def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
-    """Return the fields of a request to intervene. The requests are sent in the order of their names."""
+    """Return the fields of an operator's request. The requests are sent in the order of their names."""
     return {
         "AdmitCourier": {"courier_id": "audited-fy"},
-        "AssignJob": {"job_id": dealings["waiting"]} | assignment("audited-ed"),
-        "BatchIntervene": {"kind": "INTERVENTION_KIND_CANCEL_JOB", "job_ids": [dealings["job"]], "preview": True},
-        "CancelJob": {"job_id": dealings["seen"]},
-        "ChangeStop": {
-            "job_id": dealings["job"],
-            "change": {
-                "stop": "STOP_KIND_DROPOFF",
-                "accept_late": True,
-                "place": {"position": {"latitude": 35.02, "longitude": 150.0}},
-            },
-        },
-        "CompleteJob": {"job_id": dealings["job"], "completion": {"step": "PROGRESS_STEP_ARRIVED"}},
-        "EndShift": {"courier_id": "audited-fy"},
-        "HandOverJob": {"job_id": dealings["aboard"]} | assignment("audited-io"),
-        "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
-        "Refund": {"job_id": dealings["cash"], "refund_minor_units": 1},
-        "RetryMatching": {"job_id": dealings["ignored"]},
+        "Intervene": {"kind": "INTERVENTION_KIND_CANCEL_JOB", "job_ids": [dealings["job"]], "preview": True},
         "SetClientLimits": {"client_id": "audited-ann", "limits": {"open_jobs": 500}},
         "SettleAccount": {"person_id": "audited-gus", "reference": "R-1", "minor_units": 1},
         "SetClientTariff": {"client_id": "audited-ann"},
@@ -215,7 +219,6 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
             "month": "2001-01",
             "periods": [{"person_id": "audited-gus", "account": 1, "last_sequence": 1}],
         },
-        "UnassignJob": {"job_id": dealings["waiting"]},
     }[path.partition("/")[2]]
 
 
@@ -252,7 +255,7 @@ async def request_for(
     if path.startswith("OperationsService/") and "operator_id" in request.DESCRIPTOR.fields_by_name:
         caused = {"request_id": f"audit-{reader}", "operator_id": reader, "reason": "an accident"}
         # A preview describes what would happen to people whom it does not name.
-        about = {"audited-ann", "audited-bo"} if path == "OperationsService/BatchIntervene" else set()
+        about = {"audited-ann", "audited-bo"} if path == "OperationsService/Intervene" else set()
         about |= {"audited-gus"} if path == "OperationsService/SettleMonth" else set()
         return ParseDict(caused | intervention_on(path, dealings), request), about
     if path.startswith("AccessService/"):
@@ -359,6 +362,13 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
             body, asked = MessageToJson(request).encode(), f"api/{path}"
             await asyncio.to_thread(first_line, server, asked, role, f"{reader}-page", body)
             expected[f"{reader}-page"] = (path, about)
+    for number, fields in enumerate(interventions(dealings)):
+        path, reader = "OperationsService/Intervene", f"{name}-intervenes-{number}"
+        request = ParseDict(fields, InterveneRequest(request_id=reader, operator_id=reader, reason="an accident"))
+        first, again = [await received(server, channel, path, "operator", reader, request) for _ in range(2)]
+        assert first, f"{fields['kind']} was refused"
+        expected[reader] = (path, first | again)
+        repeated.add(reader)
     command = ["log", "audit", "--json", *at(server)[2:]]
     outcome = await asyncio.to_thread(CliRunner().invoke, app(), command)
     noted: dict[str, dict[str, set[str]]] = {}

@@ -14,10 +14,10 @@ from google.protobuf.json_format import MessageToJson
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
-from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from tests.support.interventions import agreed, intervene
 from tests.support.kit import PNG
 from tests.support.signing import WALLET, caller
 from tests.support.steps import export, export_archive, refused
@@ -185,10 +185,7 @@ async def test_a_courier_who_hands_a_job_over_has_its_task_and_can_erase_their_o
     await bo.report(job_id, "PICKED_UP")
     await couriers.AddProof(photo(bo.courier_id, job_id))
     await cy.online(island)
-    by = {"request_id": name, "operator_id": "olu", "reason": "flat tyre"}
-    agreed = {"courier_id": cy.courier_id, "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "by phone"}
-    request = operations_pb.HandOverJobRequest(**by, job_id=job_id, assignment=agreed)
-    await operations.HandOverJob(request, metadata=olu)
+    await intervene(operations, "HAND_OVER_JOB", job_id, assignment=agreed(cy.courier_id))
     later = photo(cy.courier_id, job_id)
     later.content += b"by cy"
     await couriers.AddProof(later)
@@ -198,7 +195,7 @@ async def test_a_courier_who_hands_a_job_over_has_its_task_and_can_erase_their_o
         statement = await pay.GetStatement(own, metadata=caller("courier", courier.courier_id))
         tasks = [(task.outcome, task.earned_minor_units) for task in statement.tasks]
         assert tasks == [(outcome, statement.total.minor_units)]
-    await operations.EndShift(operations_pb.EndShiftRequest(**by, courier_id=bo.courier_id), metadata=olu)
+    await intervene(operations, "END_SHIFT", bo.courier_id)
     erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)
     await transparency.EraseMyData(erase, metadata=caller("courier", bo.courier_id))
     first = job_pb.GetProofRequest(job_id=job_id, sha256=hashlib.sha256(PNG).hexdigest())

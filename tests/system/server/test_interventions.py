@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from gig.v1 import courier_service_pb2, job_pb2, job_service_pb2, pay_service_pb2
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import Assignment, JobSelection
+from gig.v1.operations_service_pb2 import JobSelection
+from tests.support.interventions import agreed, intervene
 from tests.support.signing import caller
 from tests.support.steps import serve
 from tests.support.stream import place_request
@@ -20,10 +23,8 @@ async def test_a_cancelled_job_disappears_from_its_courier(
     await bo.online(island)
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
     await bo.accept((await bo.offer()).offer_id)
-    request = pb.OperationsServiceCancelJobRequest(
-        request_id=name, operator_id="olu", reason="the road is closed", job_id=job_id
-    )
-    assert (await operations.CancelJob(request, metadata=OLU)).job.state == job_pb2.JOB_STATE_CANCELLED
+    cancelled = await intervene(operations, "CANCEL_JOB", job_id, reason="the road is closed")
+    assert cancelled.job.state == job_pb2.JOB_STATE_CANCELLED
     notice = (await bo.until(lambda message: message.HasField("notice")))[-1].notice
     assert "the road is closed" in notice.text
     decisions = transparency_pb.ListDecisionsRequest(person_id=name)
@@ -35,10 +36,7 @@ async def test_a_notice_waits_for_a_courier_whose_app_is_not_connected(operation
     bo = connect(f"{name}-bo")
     await bo.online(island)
     bo.cut()
-    request = pb.SendNoticeRequest(
-        request_id=name, operator_id="olu", reason="asked by the client", courier_id=bo.courier_id, notice="Call Ann."
-    )
-    await operations.SendNotice(request, metadata=OLU)
+    await intervene(operations, "SEND_NOTICE", bo.courier_id, notice="Call Ann.")
     await bo.hello()
     assert "Call Ann." in (await bo.until(lambda message: message.HasField("notice")))[-1].notice.text
 
@@ -53,9 +51,8 @@ async def test_a_courier_who_agreed_on_the_phone_gets_the_job_in_the_app(
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
-    chosen = Assignment(courier_id=bo.courier_id, mode="ASSIGNMENT_MODE_AGREED", evidence="on the phone")
-    request = pb.AssignJobRequest(**by_olu(name), job_id=job_id, assignment=chosen)
-    assert (await operations.AssignJob(request, metadata=OLU)).job.state == job_pb2.JOB_STATE_ASSIGNED
+    assigned = await intervene(operations, "ASSIGN_JOB", job_id, assignment=agreed(bo.courier_id))
+    assert assigned.job.state == job_pb2.JOB_STATE_ASSIGNED
     received = await bo.until(lambda message: message.HasField("courier") and job_id in message.courier.job_ids)
     assert any("You agreed: on the phone" in message.notice.text for message in received)
 
@@ -68,8 +65,7 @@ async def test_a_courier_gets_the_corrected_place_at_once(jobs, operations, conn
     place = placed.spec.dropoff
     place.label = "back door"
     change = pb.StopChange(stop="STOP_KIND_DROPOFF", place=place, accept_late=True)
-    request = pb.ChangeStopRequest(**by_olu(name), job_id=placed.job_id, change=change)
-    await operations.ChangeStop(request, metadata=OLU)
+    await intervene(operations, "CHANGE_STOP", placed.job_id, change=change)
     await bo.until(lambda message: message.job.spec.dropoff.label == "back door")
 
 
@@ -77,33 +73,31 @@ async def test_a_shift_ends_although_the_phone_is_away(operations, connect, name
     bo = connect(f"{name}-bo")
     await bo.online(island)
     bo.cut()
-    ended = await operations.EndShift(pb.EndShiftRequest(**by_olu(name), courier_id=bo.courier_id), metadata=OLU)
+    ended = await intervene(operations, "END_SHIFT", bo.courier_id)
     assert ended.courier.state == courier_service_pb2.COURIER_STATE_OFFLINE
 
 
 async def test_a_batch_is_previewed_and_then_done_with_a_result_for_each_job(jobs, operations, name, island) -> None:
     placed = [(await jobs.PlaceJob(place_request(f"{name}-{number}", island))).job for number in range(2)]
     by_text = {"kind": transparency_pb.INTERVENTION_KIND_CANCEL_JOB, "selection": JobSelection(text=name.upper())}
-    preview = pb.BatchInterveneRequest(**by_olu(name), **by_text, preview=True)
-    results = (await operations.BatchIntervene(preview, metadata=OLU)).results
+    preview = pb.InterveneRequest(**by_olu(name), **by_text, preview=True)
+    results = (await operations.Intervene(preview, metadata=OLU)).results
     assert [result.id for result in results] == [job.job_id for job in placed]
     assert all("is cancelled" in result.effects[0] for result in results)
     ids = [placed[0].job_id, "unknown", placed[1].job_id]
-    request = pb.BatchInterveneRequest(**by_olu(f"{name}-do"), kind=by_text["kind"], job_ids=ids)
+    request = pb.InterveneRequest(**by_olu(f"{name}-do"), kind=by_text["kind"], job_ids=ids)
     for _ in range(2):  # a repeated call returns the same results
-        results = (await operations.BatchIntervene(request, metadata=OLU)).results
+        results = (await operations.Intervene(request, metadata=OLU)).results
         assert [result.error_reason for result in results] == ["", "JOB_NOT_FOUND", ""]
 
 
 async def test_adjusted_pay_is_on_the_statement_and_can_be_corrected(operations, pay, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
-    request = pb.AdjustPayRequest(**by_olu(name), courier_id=bo.courier_id, adjustment={"minor_units": 500})
-    decision_id = (await operations.AdjustPay(request, metadata=OLU)).decision_id
-    assert (await operations.AdjustPay(request, metadata=OLU)).decision_id == decision_id  # a repeated call
-    correction = {"minor_units": -200, "corrected_decision_id": decision_id}
-    request = pb.AdjustPayRequest(**by_olu(f"{name}-2"), courier_id=bo.courier_id, adjustment=correction)
-    await operations.AdjustPay(request, metadata=OLU)
+    adjust = partial(intervene, operations, "ADJUST_PAY", bo.courier_id)
+    first, repeated = [await adjust(request_id=name, adjustment={"minor_units": 500}) for _ in range(2)]
+    assert repeated.decision_id == first.decision_id
+    await adjust(adjustment={"minor_units": -200, "corrected_decision_id": first.decision_id})
     asked = pay_service_pb2.GetStatementRequest(worker_id=bo.courier_id)
     lines = (await pay.GetStatement(asked, metadata=caller("courier", bo.courier_id))).lines
     assert [line.minor_units for line in lines] == [500, -200]
@@ -113,8 +107,7 @@ async def test_a_refund_is_on_the_job_of_the_client(jobs, operations, connect, n
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job_id = (await serve(jobs, bo, name, island)).job_id
-    request = pb.RefundRequest(**by_olu(name), job_id=job_id, refund_minor_units=150)
-    refunded = (await operations.Refund(request, metadata=OLU)).job
+    refunded = (await intervene(operations, "REFUND", job_id, refund_minor_units=150)).job
     seen = (await jobs.GetJob(job_service_pb2.GetJobRequest(job_id=job_id), metadata=caller("client", name))).job
     assert refunded.money.refunded_minor_units == seen.money.refunded_minor_units == 150
 
@@ -132,6 +125,6 @@ async def test_an_admitted_courier_sees_the_documents_before_the_first_shift(ope
 
 async def test_a_batch_for_the_couriers_of_jobs_has_a_result_for_a_job_without_one(operations, name) -> None:
     kind = transparency_pb.INTERVENTION_KIND_SEND_NOTICE
-    request = pb.BatchInterveneRequest(**by_olu(name), kind=kind, job_ids=["unknown"], notice="Call us.")
-    results = (await operations.BatchIntervene(request, metadata=OLU)).results
+    request = pb.InterveneRequest(**by_olu(name), kind=kind, job_ids=["unknown"], notice="Call us.")
+    results = (await operations.Intervene(request, metadata=OLU)).results
     assert [(result.id, result.error_reason) for result in results] == [("unknown", "NO_COURIER")]

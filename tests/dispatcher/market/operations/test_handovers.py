@@ -184,5 +184,5 @@ def test_a_handover_needs_a_pickup_and_an_agreement() -> None:
         bench.do(commands.HandOverJob(**BY, job_id="job", assignment=to("cy")))
     bench = Bench()
     bench.assign()
-    with pytest.raises(WrongState, match="ReassignJob"):
+    with pytest.raises(WrongState, match="reassign the job"):
         hand_over(bench)

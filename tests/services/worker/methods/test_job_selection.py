@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core.errors import InvalidField
-from gig.v1.operations_service_pb2 import BatchInterveneRequest, JobSelection
+from gig.v1.operations_service_pb2 import InterveneRequest, JobSelection
 from services.worker.methods import interventions
 from services.worker.methods.interventions import selected_jobs
 from tests.support.kit import Bench
@@ -22,7 +22,7 @@ def test_a_selection_with_more_couriers_than_a_call_takes_pays_nobody(monkeypatc
     bench, couriers = Bench(), ["bo", "cy", "di"]
     for name in couriers:
         bench.assign(f"job-of-{name}", name)
-    request = BatchInterveneRequest(kind="INTERVENTION_KIND_ADJUST_PAY", selection=JobSelection(text="job"))
+    request = InterveneRequest(kind="INTERVENTION_KIND_ADJUST_PAY", selection=JobSelection(text="job"))
     assert sorted(interventions.items_of(bench.market, request)) == couriers
     monkeypatch.setattr(interventions, "MAX_ITEMS", 2)
     with pytest.raises(InvalidField, match="has 3 couriers"):

@@ -29,7 +29,7 @@ export function openAction(action, about) {
   });
   const inBatch = async (text, preview) =>
     (
-      await ask("OperationsService/BatchIntervene", {
+      await ask("OperationsService/Intervene", {
         ...request(text),
         kind: `INTERVENTION_KIND_${action.kind}`,
         preview,

@@ -48,7 +48,7 @@ const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent
   CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
 // By kind of intervention: its name, when it is possible, the form's other fields, and the usual reasons. Those with a
-// method of their own concern one person or zone. The others go through BatchIntervene, which has a preview.
+// method of their own concern one person or zone. The others go through Intervene, which has a preview.
 const CHOICES_OF_COURIER = {
   ASSIGN_JOB: { name: gettext("Assign to a courier"), possible: someIn(WAITING), fields: assignment, reasons: CHOICE },
   RESERVE_JOB: {
