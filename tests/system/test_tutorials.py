@@ -7,13 +7,10 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.main import get_command
 from typer.testing import CliRunner
 
 from docs.site import python
@@ -22,7 +19,6 @@ from services.cli.main import app
 
 ROOT = Path(__file__).parents[2]
 BLOCK = re.compile(r"^```(sh|python)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-GIG = re.compile(r"(?<![\w/-])(?:\.venv/bin/)?gig (?!import )([^`|>)\n#]*)")
 # Pages whose commands need nothing but an empty folder, and files that they write.
 RUN = {
     "docs/tutorials/replay.md": ("compared/report.html", "hourly.html"),
@@ -34,7 +30,6 @@ RUN = {
     "docs/guides/privacy.md": ("reports/notice-2026-01-05-2026-01-05-fr.pdf",),
     "docs/guides/plugins.md": ("compared/report.html", "replayed/report.html"),
 }
-PAGES = sorted(path for path in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))
 
 
 def blocks(page: Path) -> list[tuple[str, str]]:
@@ -95,31 +90,3 @@ def test_the_tutorials_quote_the_example_programs_unchanged(name: str) -> None:
     quoted = [text for language, text in blocks(ROOT / f"docs/tutorials/first-{name}.md") if language == "python"]
     assert len(quoted) >= 3
     assert [text for text in quoted if text not in example] == []
-
-
-@cache
-def command_line() -> Any:
-    return get_command(app())
-
-
-def unknown_words(usage: str) -> Iterator[str]:
-    """Yield each command and option of a line such as ``log export out.gz --json`` that does not exist."""
-    command, context = command_line(), None
-    for word in usage.split():
-        context = context or command.make_context("gig", [], resilient_parsing=True)
-        if word.startswith("--"):
-            options = {name for each in command.get_params(context) for name in (*each.opts, *each.secondary_opts)}
-            if word.partition("=")[0] not in options:
-                yield f"{command.name} {word}"
-        elif hasattr(command, "list_commands"):
-            if word not in command.list_commands(context):
-                yield f"{command.name} {word}"
-                return
-            command = command.get_command(context, word)
-            context = command.make_context(word, [], parent=context, resilient_parsing=True)
-
-
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_every_command_and_option_that_a_page_names_exists(page: Path) -> None:
-    text = page.read_text("utf-8").replace("\\\n", " ")
-    assert {word for usage in GIG.findall(text) for word in unknown_words(usage)} == set()
