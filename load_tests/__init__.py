@@ -1,4 +1,4 @@
-"""Tools for research and load tests: traces, replays, experiments, live demonstrations, fuzzing and benchmarks."""
+"""Tools for research and load tests: traces, replays, experiments, live demonstrations and benchmarks."""
 
 # The commands of this package in the list of `gig --help`, which imports none of them.
 # A star marks those that import libraries of the extra `research`.
@@ -9,7 +9,6 @@ COMMAND_HELP = {
     "cluster": "See a cluster's processes, move markets, or play a demo.",
     "counterfactual": "Replay a market's log with one change. *",
     "demo": "Play a simulated city, with links to its pages.",
-    "fuzz": "Send invalid input to the server and the file readers. *",
     "load": "Play a recorded day against a running server. *",
     "replay": "Replay a recorded day under one or more policies. *",
     "study": "Repeat a study of the documentation. *",

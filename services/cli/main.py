@@ -25,9 +25,7 @@ from services.cli.failures import FAILED, USAGE, fail
 RESEARCH = frozenset(
     {
         "cloudpickle",
-        "grpc_status",
         "hdrh",
-        "hypothesis",
         "optuna",
         "plotly",
         "polars",
@@ -185,7 +183,7 @@ PANELS = {
     "Build apps": ("token", "contract", "webhooks", "feed"),
     "Analyse a market or a platform": ("measures", "report", "tables", "worker-data"),
     "Research policies": ("replay", "counterfactual", "sweep", "calibrate", "trace", "behaviour", "study"),
-    "Test and measure": ("load", "bench", "fuzz"),
+    "Test and measure": ("load", "bench"),
 }
 OTHER_PANEL = "Other commands"
 HELP = """Dispatch for on-demand work: match jobs to couriers, price and pay them, and explain every decision.

@@ -4,13 +4,38 @@ from __future__ import annotations
 
 import codecs
 from pathlib import Path
+from tempfile import mkdtemp
 
 import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
 
 from geo.zones.documents import is_clean_multiline
-from load_tests.fuzz.files import written
-from load_tests.fuzz.readers import READERS
 from load_tests.research.traces.formats import FORMATS
+from tests.support.fuzz.mutations import damaged
+from tests.support.fuzz.readers import READERS
+from tests.support.fuzz.samples import written
+
+
+@pytest.mark.parametrize("name", READERS)
+def test_a_reader_reads_or_clearly_refuses_each_damaged_file(name: str, tmp_path: Path) -> None:
+    """Any error but the reader's own fails the test, and Hypothesis then shows the smallest damage that causes it."""
+    reader, refusals = READERS[name], []
+    samples = reader.samples()
+
+    @settings(max_examples=40, suppress_health_check=list(HealthCheck))
+    @given(st.data())
+    def read(data: st.DataObject) -> None:
+        sample = samples[data.draw(st.integers(0, len(samples) - 1))]
+        file = data.draw(st.sampled_from(list(sample)))
+        files = {**sample, file: data.draw(damaged(file, sample[file]))}
+        try:
+            reader.read(written(files, Path(mkdtemp(dir=tmp_path))))
+        except reader.errors as error:
+            refusals.append(str(error))
+
+    read()
+    assert refusals
 
 
 @pytest.mark.parametrize("name", READERS)

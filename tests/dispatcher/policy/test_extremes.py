@@ -28,9 +28,9 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
-from load_tests.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
-from load_tests.fuzz.requests import square
 from services.worker.methods.statements import WorkRecords, phases_of, statement
+from tests.support.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
+from tests.support.fuzz.requests import square
 from tests.support.kit import HERE, START, Bench
 
 HOUR_NS = 3600 * 10**9

@@ -17,7 +17,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import PolicyError
 from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.fuzz.contract import paths_of
+from tests.support.fuzz.contract import paths_of
 from tests.support.kit import Bench
 
 

@@ -6,10 +6,10 @@ from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import Browser, Page, expect
 
 from dispatcher import policy as policies
-from services.analysis.archives.generated import generated_archive
 from services.analysis.archives.pages.local_page import LocalPage
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.report import ReportOptions
+from tests.support.generated_archives import generated_archive
 from tests.system.pages.conftest import PATIENCE
 
 DROP = """bytes => {

@@ -297,7 +297,7 @@ def test_every_command_has_help() -> None:
             yield from look(command.get_command(None, name), *path, name)
 
     found = list(look(cli))
-    assert {("serve",), ("log", "check"), ("bench", "crash"), ("fuzz", "files"), ("token",)} <= set(found)
+    assert {("serve",), ("log", "check"), ("bench", "crash"), ("token",)} <= set(found)
     for path in found:
         outcome = CliRunner().invoke(app(), [*path, "--help"])
         assert outcome.exit_code == 0, path

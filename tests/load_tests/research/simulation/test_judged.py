@@ -15,7 +15,6 @@ from dispatcher import policy
 from dispatcher.core.times import micros
 from dispatcher.market import Market, queries
 from load_tests.benchmarks.command import bench
-from load_tests.fuzz.samples import ELEME, RAPPI
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.instances.judged import JudgedDay, check_solution, replay_judged, summarise
 from load_tests.research.simulation.instances.judged_check import WrittenStep, violations
@@ -24,6 +23,7 @@ from load_tests.research.simulation.replay.trace_replay import Step, TraceReplay
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import open_trace, read_trace
 from load_tests.research.traces.writing import write_trace
+from tests.support.fuzz.samples import ELEME, RAPPI
 
 START = 1_600_000_000
 

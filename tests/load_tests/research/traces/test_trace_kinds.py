@@ -18,7 +18,6 @@ from hypothesis import strategies as st
 
 from dispatcher.core.times import SECOND
 from geo.travel.models import great_circle_m
-from load_tests.fuzz.samples import CARGO
 from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.replay.day import prepare
 from load_tests.research.traces.columns import MAX_MINOR, minor_units, whole_numbers
@@ -31,6 +30,7 @@ from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.time_columns import latest_before, local_times, shortest_trips
 from load_tests.research.traces.writing import write_trace
 from load_tests.research.traces.zones import read_zones
+from tests.support.fuzz.samples import CARGO
 from tests.support.trip_records import CENTROIDS, TRIP_1, TRIP_2, high_volume
 
 quick = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])

@@ -17,9 +17,9 @@ from load_tests.research.simulation.replay.trace_replay import replay_day
 from load_tests.research.traces.command import trace as trace_app
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import read_trace
-from services.analysis.archives.generated import generated_archive, generated_work
 from services.analysis.archives.records import Outcome
 from services.cli.main import app
+from tests.support.generated_archives import generated_archive, generated_work
 
 DELIVERY = "courier_begintrip_timestamp_local,courier_begintrip_to_dropoff_miles"
 

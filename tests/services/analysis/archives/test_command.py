@@ -12,11 +12,11 @@ from typer.testing import CliRunner
 
 from dispatcher.policy import preset
 from services.analysis.archives import batch
-from services.analysis.archives.generated import generated_archive, generated_work
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.records import Category, Outcome, State
 from services.analysis.archives.report import ReportOptions
 from services.cli.data.worker_data import worker_data
+from tests.support.generated_archives import generated_archive, generated_work
 
 SAMPLES = Path(__file__).parents[5] / "shared/data/worker_exports"
 needs_samples = pytest.mark.skipif(not SAMPLES.is_dir(), reason="../shared/data/worker_exports is missing")

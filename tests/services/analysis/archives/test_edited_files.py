@@ -12,12 +12,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from services.analysis.archives.generated import csv_text, generated_archive, generated_work, zipped
 from services.analysis.archives.reading.archive import is_archive
 from services.analysis.archives.reading.files import ArchiveError
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.report_json import report_json
 from tests.support.archives import PAYMENTS, STATEMENT, read, reported
+from tests.support.generated_archives import csv_text, generated_archive, generated_work, zipped
 
 TABLES = generated_work(5, 30).tables
 WHOLE = replace(read(generated_archive(5, 30)), files=[])

@@ -8,10 +8,10 @@ import pytest
 from aiohttp import ClientSession, MultipartWriter
 
 from dispatcher.policy import preset
-from services.analysis.archives.generated import generated_archive
 from services.analysis.archives.pages.local_page import LocalPage
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.report import ReportOptions
+from tests.support.generated_archives import generated_archive
 
 ARCHIVE = generated_archive(1, trips=3)
 

@@ -14,7 +14,6 @@ from dispatcher import policy as policies
 from dispatcher.languages import CODES
 from services.analysis.archives.figures.figure import Gap
 from services.analysis.archives.figures.reconciliation import Quantity, Source
-from services.analysis.archives.generated import generated_archive
 from services.analysis.archives.pages import pay_content
 from services.analysis.archives.pages.content import pay_document, pool_document, report_document
 from services.analysis.archives.pages.output import print_document
@@ -31,6 +30,7 @@ from services.cli.data.worker_data import worker_data
 from services.documents import pdf
 from services.documents.markup import html_of
 from services.documents.parts import Blank
+from tests.support.generated_archives import generated_archive
 
 ARCHIVE = generated_archive(1, trips=22)
 OPTIONS = ReportOptions(policies=tuple(map(policies.load, PRESETS)))

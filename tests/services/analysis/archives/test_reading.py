@@ -16,14 +16,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from services.analysis.archives import generated
-from services.analysis.archives.generated import csv_text, generated_archive, generated_work, zipped
 from services.analysis.archives.reading import table
 from services.analysis.archives.reading.archive import read_archive
 from services.analysis.archives.reading.files import ArchiveError
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.records import Category, Outcome, State, Trip, WorkRecords
+from tests.support import generated_archives as generated
 from tests.support.archives import CASES, DEFAULTS, PAYMENTS, STATEMENT, needs_cases, read
+from tests.support.generated_archives import csv_text, generated_archive, generated_work, zipped
 
 SAMPLES = Path(__file__).resolve().parents[5] / "shared/data/worker_exports"
 needs_samples = pytest.mark.skipif(not SAMPLES.is_dir(), reason="the sample archives are not in ../shared/data")

@@ -19,7 +19,6 @@ from typer.testing import CliRunner
 
 from dispatcher.core.times import SECOND
 from dispatcher.policy import preset
-from services.analysis.archives.generated import generated_archive
 from services.analysis.archives.pages.content import pay_document
 from services.analysis.archives.pay_check.check import PRESETS, check_pay
 from services.analysis.archives.pay_check.result import MissingRate, Note, Role
@@ -31,6 +30,7 @@ from services.cli.data.worker_data import worker_data
 from services.documents.markup import html_of
 from services.documents.parts import TableBlock, Tiles
 from tests.services.analysis.archives.test_command import reported
+from tests.support.generated_archives import generated_archive
 
 BACK_TO_BACK = Path(__file__).parents[5] / "shared/cases/worker_data/back-to-back"
 PACIFIC = "America/Los_Angeles"

@@ -1,4 +1,4 @@
-"""Synthetic archives in Uber's layouts, for tests and the fuzzer. Their files agree with each other."""
+"""Synthetic archives in Uber's layouts. Their files agree with each other."""
 
 from __future__ import annotations
 

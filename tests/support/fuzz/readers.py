@@ -22,8 +22,6 @@ from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.report import as_data
 from geo.zones.documents import ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson
-from load_tests.fuzz import samples
-from load_tests.fuzz.samples import Files, encoded
 from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.instances.cargo import read_routes
 from load_tests.research.simulation.instances.judged_check import read_steps
@@ -40,6 +38,8 @@ from services.analysis.archives.reading.options import ReadOptions as ArchiveOpt
 from services.edge.auth.issuing import read_private_key
 from services.edge.auth.keys import KeysError, read_keys
 from services.runtime.settings import SettingsError, resolve
+from tests.support.fuzz import samples
+from tests.support.fuzz.samples import Files, encoded
 
 
 @dataclass(frozen=True, slots=True)

@@ -96,7 +96,7 @@ class BackgroundTraffic:
             return False
         return True
 
-    async def close(self) -> None:
+    async def aclose(self) -> None:
         """Stop everyone and close the connections."""
         await self._load.close()
 

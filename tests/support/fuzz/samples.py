@@ -25,8 +25,8 @@ from load_tests.research.cities.city import GeneratedCity
 from load_tests.research.simulation.busy_market import BusyMarket
 from load_tests.research.traces.reading import open_trace
 from load_tests.research.traces.writing import write_trace
-from services.analysis.archives.generated import csv_text, generated_work, zipped
 from services.edge.auth.issuing import Issuer, jwks, new_key, write_private_key
+from tests.support.generated_archives import csv_text, generated_work, zipped
 
 Files = Mapping[str, bytes]
 
@@ -126,6 +126,14 @@ LONGITUDE_LATITUDE = (
     'GEOGCS["WGS 84",DATUM["WGS_1984",SPHEROID["WGS 84",6378137,298.257223563]],PRIMEM["Greenwich",0],'
     'UNIT["degree",0.0174532925199433]]'
 )
+
+
+def written(files: Files, folder: Path) -> Path:
+    """Write the files into the folder, and return it."""
+    for name, data in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(data)
+    return folder
 
 
 def encoded(files: Mapping[str, str]) -> list[Files]:

@@ -19,7 +19,7 @@ from google.protobuf import proto  # type: ignore[attr-defined]  # its types are
 from hypothesis import strategies as st
 
 from gig.v1 import events_pb2 as events_pb
-from load_tests.fuzz.contract import RARELY, changes
+from tests.support.fuzz.contract import RARELY, changes
 
 # Typical wrong input where a number, a name or a position is expected.
 TOKENS = st.sampled_from(

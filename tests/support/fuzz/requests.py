@@ -27,13 +27,13 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
-from load_tests.fuzz import background
-from load_tests.fuzz.background import CENTRE, REACH
-from load_tests.fuzz.contract import RARELY, FieldPath, changes, messages, nested
-from load_tests.fuzz.mutations import SPLICES, Splice, damaged
 from services.calls.caller import CLIENT, COURIER
 from services.calls.contract import METHODS, path_of
 from services.calls.methods import METHOD_TABLE
+from tests.support.fuzz import background
+from tests.support.fuzz.background import CENTRE, REACH
+from tests.support.fuzz.contract import RARELY, FieldPath, changes, messages, nested
+from tests.support.fuzz.mutations import SPLICES, Splice, damaged
 
 # These methods are drawn more often. They have many fields, or advance jobs so that there are jobs in every state.
 WEIGHTS = {
