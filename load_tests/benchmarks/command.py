@@ -25,8 +25,6 @@ from load_tests.benchmarks import (
     ingest,
     instances,
     match,
-    memory,
-    overload,
     place,
     replay,
     restart,
@@ -44,7 +42,6 @@ BENCHMARKS: dict[str, Benchmark] = {
     "restart": restart.BENCHMARK,
     "crash": crash.BENCHMARK,
     "failover": failover.BENCHMARK,
-    "overload": overload.BENCHMARK,
     "match": match.BENCHMARK,
     "roads": roads.BENCHMARK,
     "bundle": bundle.BENCHMARK,
@@ -61,8 +58,6 @@ for _name, _benchmark in BENCHMARKS.items():
     bench.command(_name)(command_of(_benchmark))
 # It needs a file that only its publisher can give, so `gig bench all` leaves it out.
 bench.command("estimates")(command_of(estimates.BENCHMARK))
-# It needs minutes to show anything, so `gig bench all` leaves it out too.
-bench.command("memory")(command_of(memory.BENCHMARK))
 
 
 @dataclass(slots=True)

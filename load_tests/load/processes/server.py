@@ -49,8 +49,6 @@ class ServerProcess:
 
     # Options of every server; a server's own options override them.
     common_flags: ClassVar[tuple[str, ...]] = ()
-    # The module that Python runs.
-    module: ClassVar[str] = "services"
 
     def __init__(self, *flags: str, data_dir: Path | None, output: Path, role: str = "serve") -> None:
         self._flags, self._role = flags, role
@@ -112,7 +110,7 @@ class ServerProcess:
                 flags += ["--data-dir", str(self.data_dir)]
             with self._output.open("ab") as output:
                 self._process = await asyncio.create_subprocess_exec(
-                    *(sys.executable, "-m", self.module, self._role),
+                    *(sys.executable, "-m", "services", self._role),
                     *(self.common_flags if self._role != "edge" else ()),
                     *flags,
                     *self._flags,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from itertools import count, islice
+from time import monotonic
 from typing import Any
 
 import grpc
@@ -16,6 +18,8 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.load.processes.server import ServerProcess
 from services.calls.errors import DETAILS_KEY
+from services.cli.stored_log import stored_log
+from services.edge.limits.limits import CAPACITY_BURST_S
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, go_online, place_request
 from tests.system.in_process import serving
@@ -254,3 +258,30 @@ async def test_an_overloaded_server_refuses_new_work_and_finishes_work_in_progre
         )
         await asyncio.gather(*(jobs.CancelJob(cancel) for cancel in cancels))
         assert await counted(server, "capacity") >= len(refused)
+
+
+async def test_a_flooded_server_accepts_only_its_capacity_places_only_those_jobs_and_recovers(postgres) -> None:
+    capacity, accepted, waits_s = 8, set(), []
+    async with (
+        serving(postgres, capacity=capacity) as server,
+        signed_channel(server.target, server.wallet) as channel,
+    ):
+        jobs, began_s, numbers = job_rpc.JobServiceStub(channel), monotonic(), count()
+
+        async def place(number: int) -> None:
+            try:
+                accepted.add((await jobs.PlaceJob(place_request(f"c{number % 100}", HERE, number))).job.job_id)
+            except grpc.aio.AioRpcError as error:
+                if error.code() is not grpc.StatusCode.RESOURCE_EXHAUSTED:
+                    raise
+                waits_s.append(retry_s(error.trailing_metadata()))
+
+        for _ in range(3):
+            await asyncio.gather(*map(place, islice(numbers, 300)))
+        assert 0 < len(accepted) <= capacity * (monotonic() - began_s + CAPACITY_BURST_S)
+        assert await counted(server, "capacity") == len(waits_s) > 0
+        await asyncio.sleep(min(waits_s))  # as the refusals ask
+        late = await jobs.PlaceJob(place_request("late", HERE))
+        async with stored_log(server.settings) as store:
+            logged = [event.job_placed.job.job_id async for event in store.read() if event.HasField("job_placed")]
+        assert sorted(logged) == sorted({*accepted, late.job.job_id})
