@@ -11,7 +11,6 @@ COMMAND_HELP = {
     "demo": "Play a simulated city, with links to its pages.",
     "load": "Play a recorded day against a running server. *",
     "replay": "Replay a recorded day under one or more policies. *",
-    "study": "Repeat a study of the documentation. *",
     "sweep": "Vary the parameters of a policy over a recorded day. *",
     "trace": "Describe, convert or generate traces: recorded days. *",
 }

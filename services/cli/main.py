@@ -182,7 +182,7 @@ PANELS = {
     ),
     "Build apps": ("token", "contract", "webhooks", "feed"),
     "Analyse a market or a platform": ("measures", "report", "tables", "worker-data"),
-    "Research policies": ("replay", "counterfactual", "sweep", "calibrate", "trace", "behaviour", "study"),
+    "Research policies": ("replay", "counterfactual", "sweep", "calibrate", "trace", "behaviour"),
     "Test and measure": ("load", "bench"),
 }
 OTHER_PANEL = "Other commands"

@@ -95,7 +95,6 @@ def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_i
         "counterfactual",
         "load",
         "replay",
-        "study",
         "sweep",
         "tables",
         "trace",

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from load_tests.research.studies import elasticities
-from load_tests.research.studies.study import Row
+from examples.studies import elasticities
+from examples.studies.study import Row
 
 
 @pytest.fixture(scope="module")

@@ -12,6 +12,7 @@ import pytest
 
 from dispatcher import policy as policies
 from dispatcher.core.plugins import PluginError, Plugins
+from examples.studies.replays import totals
 from load_tests.research.experiments.design import Variant
 from load_tests.research.experiments.parameters import with_values
 from load_tests.research.experiments.reactions import reaction_warnings, reactions_of, reactions_text, varied_fields
@@ -21,7 +22,6 @@ from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import replay_day
-from load_tests.research.studies.replays import totals
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace

@@ -12,12 +12,12 @@ from itertools import product
 
 import numpy as np
 
+from examples.studies.replays import HOUR_S, Period, Rides, poisson_times, replay, trace_of
+from examples.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 from geo.travel.models import great_circle_m
 from geo.units import Floats
 from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.replay.travel import CIRCUITY, SPEED_MPS
-from load_tests.research.studies.replays import HOUR_S, Period, Rides, poisson_times, replay, trace_of
-from load_tests.research.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 
 COURIERS = 100
 # A square on the equator with sides of 4 km.

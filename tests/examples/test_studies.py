@@ -11,19 +11,19 @@ import pytest
 import typer
 from typer.testing import CliRunner
 
+from examples.studies import batching, meal_delivery, pay_floors, wild_goose_chase
+from examples.studies.__main__ import STUDIES, study
+from examples.studies.replays import Period, Rides, replay, trace_of
+from examples.studies.study import Study, estimate
+from examples.studies.wild_goose_chase import SupplyCurve
 from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA
-from load_tests.research.studies import batching, meal_delivery, pay_floors, wild_goose_chase
-from load_tests.research.studies.command import STUDIES, study
-from load_tests.research.studies.replays import Period, Rides, replay, trace_of
-from load_tests.research.studies.study import Study, estimate
-from load_tests.research.studies.wild_goose_chase import SupplyCurve
 from load_tests.research.traces.manhattan_data import data_folder
 from load_tests.research.traces.mdrp import read_instance
 from services.cli.failures import USAGE
 from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
 
-PAGES = Path(__file__).parents[4] / "docs/studies"
+PAGES = Path(__file__).parents[2] / "docs/studies"
 APP = typer.Typer()
 APP.command()(study)
 

@@ -1,4 +1,4 @@
-"""`gig study`: run a study, and write its tables and its figure."""
+"""Run a study, and write its tables and its figure: python -m examples.studies NAME --out FOLDER."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from typing import Annotated
 import typer
 
 from dispatcher.core.formatting import plural
+from examples.studies import batching, elasticities, meal_delivery, pay_floors, wild_goose_chase
+from examples.studies.study import RecordedStudy, Row, Study, svg_of
 from load_tests.research.experiments.provenance import code_digest, machine
-from load_tests.research.studies import batching, elasticities, meal_delivery, pay_floors, wild_goose_chase
-from load_tests.research.studies.study import RecordedStudy, Row, Study, svg_of
 from load_tests.research.traces.errors import exit_on_trace_error
 from services.cli.failures import USAGE, fail
 from services.runtime.progress import progress_bar
@@ -93,3 +93,7 @@ def _write_rows(rows: Sequence[Row], path: Path) -> None:
         writer = csv.DictWriter(file, list(rows[0]), lineterminator="\n")
         writer.writeheader()
         writer.writerows(rows)
+
+
+if __name__ == "__main__":
+    typer.run(study)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from examples.studies.replays import MINUTE_S, REACTING, Period, evening, replay, totals, trace_of
+from examples.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 from geo.units import Floats
-from load_tests.research.studies.replays import MINUTE_S, REACTING, Period, evening, replay, totals, trace_of
-from load_tests.research.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 
 REQUESTS_PER_HOUR = 300
 # The couriers who work at the usual pay.

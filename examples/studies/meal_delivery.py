@@ -11,14 +11,13 @@ from tempfile import TemporaryDirectory
 
 import numpy as np
 
-from dispatcher import policy as policies
+from examples.studies.study import Chart, RecordedStudy, ResultTable, Row, Series, Summary, values_of
 from geo.units import Floats
+from gig import research
 from load_tests.research.experiments.parameters import with_values
 from load_tests.research.simulation.instances import mdrp, mdrp_check
 from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules, write_solution
 from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA
-from load_tests.research.studies.study import Chart, RecordedStudy, ResultTable, Row, Series, Summary, values_of
-from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Instance, read_instance
 
 EXACT, HEURISTIC = "exact (paper)", "heuristic (paper)"
@@ -36,7 +35,7 @@ def replays(data: Path) -> Iterator[Row]:
     """Replay each instance with each window. Raises TraceError if ``data`` lacks an instance."""
     missing = next((name for name in OPTIMA if not (data / name).is_dir()), None)
     if missing is not None:
-        raise TraceError(f"--data {data} lacks the instance {missing}. Name {SOURCE}")
+        raise research.TraceError(f"--data {data} lacks the instance {missing}. Name {SOURCE}")
     for number, name in enumerate(OPTIMA, start=1):
         instance = read_instance(data / name)
         for window_s in WINDOWS_S.values():
@@ -45,7 +44,7 @@ def replays(data: Path) -> Iterator[Row]:
 
 def results_of(instance: Instance, window_s: int) -> Row:
     """Replay an instance, and check the solution against the rules of the problem."""
-    policy = with_instance_rules(policies.load("mdrp"), instance.parameters)
+    policy = with_instance_rules(research.load_policy("mdrp"), instance.parameters)
     day = MdrpSimulation(instance, with_values(policy, CHANGES | {"matching.batch_window": f"{window_s}s"})).run()
     with TemporaryDirectory() as folder:
         write_solution(day, Path(folder))

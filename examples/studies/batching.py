@@ -7,9 +7,9 @@ from itertools import product
 
 import numpy as np
 
+from examples.studies.replays import BEHAVIOUR, Period, evening, replay, trace_of
+from examples.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 from geo.units import Floats
-from load_tests.research.studies.replays import BEHAVIOUR, Period, evening, replay, trace_of
-from load_tests.research.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 
 REQUESTS_PER_HOUR, COURIERS = 300, 110
 WINDOWS_S = (2, 15, 60)

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from dispatcher import policy as policies
+from examples.studies.replays import REACTING, Rides, poisson_times, replay, totals, trace_of
+from examples.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
 from geo.units import Floats
-from load_tests.research.studies.replays import REACTING, Rides, poisson_times, replay, totals, trace_of
-from load_tests.research.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
+from gig import research
 
 REQUESTS_PER_HOUR, FLEET = 300, 100
 # The side of a square at the equator, in degrees: 4 km.
@@ -20,7 +20,7 @@ FARES, PAYS = (0.8, 1.0, 1.25, 2.0, 10.0), (0.1, 0.7, 1.0, 1.3)
 
 def replay_with(seed: int, minutes: int, fares: float, pays: float) -> Row:
     """Replay ``minutes`` with these multiples of the usual tariffs."""
-    rng, plain = np.random.default_rng(seed), policies.load("plain")
+    rng, plain = np.random.default_rng(seed), research.load_policy("plain")
     at_s = poisson_times(rng, REQUESTS_PER_HOUR, minutes)
     rides = Rides(minutes, at_s, rng.uniform(0, SIDE, (at_s.size, 4)))
     changes = {
