@@ -53,7 +53,9 @@ CALLERS = 4
 CLOCK_SPEED = 20
 # The time limit for a call with all its retries, and for serving background jobs.
 LIMIT_S = 60.0
-RETRY_S, RESTORE_EVERY_S = 0.1, 2.0
+RETRY_S = 0.1
+# Valid zones and a valid policy are restored after this many requests.
+RESTORE_EVERY = 30
 # The share of requests that are preceded by a valid call that brings their courier closer to a job.
 PREPARED_SHARE = 0.25
 # If a smaller share of requests is accepted, the run does not test enough.
@@ -102,20 +104,22 @@ class Fuzzer:
 
     async def batch(self, waiting: deque[Draft]) -> None:
         """Send the requests. Halfway, one caller restarts the server while the others have calls in progress."""
-        half = len(waiting) // 2
+        half, restoring = len(waiting) // 2, asyncio.Lock()
 
         async def call() -> None:
             while waiting:
                 draft = waiting.popleft()
                 if len(waiting) == half:
                     await self._restart()
+                elif len(waiting) % RESTORE_EVERY == 0:
+                    async with restoring:
+                        await self.restore()
                 await self._serving.wait()
                 await self._send(draft)
 
         async with asyncio.TaskGroup() as group:
-            callers = [group.create_task(call()) for _ in range(CALLERS)]
-            while (await asyncio.wait(callers, timeout=RESTORE_EVERY_S))[1]:
-                await self.restore()
+            for _ in range(CALLERS):
+                group.create_task(call())
 
     async def _restart(self) -> None:
         """Restart the server, after SIGKILL and after a normal stop in turn."""

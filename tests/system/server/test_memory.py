@@ -42,7 +42,7 @@ ROUND_S, STEP_S, DAY_S = 2, 240, 86_400
 PATIENCE = 60.0
 SERVER_PACKAGES = ("dispatcher", "geo", "matching", "ratings", "services")
 # The records that docs/design/guarantees.md lists with their limits. These days do not fill them.
-FILLING = frozenset({})
+FILLING = frozenset({"Areas.ended", "NestedMedians.groups", "Observation", "Recent"})
 
 
 class SkippingClock:
@@ -99,10 +99,11 @@ class City:
     """Couriers and clients who take each step of their rides at the same time."""
 
     def __init__(self, wallet: Wallet, channel: grpc.aio.Channel, clock: SkippingClock) -> None:
-        self._wallet, self._clock, self._rng = wallet, clock, np.random.default_rng(7)
+        self._clock, self._rng = clock, np.random.default_rng(7)
         self._people = People(channel, wallet, retries(AWAY))
         self._target = Server(channel, retries=retries(AWAY))
         self._clients = (f"client-{n % CLIENTS}" for n in count())
+        self._tokens = {name: wallet.token("courier", name) for name in (f"courier-{n}" for n in range(COURIERS))}
         self._apps: list[AsyncCourierClient] = []
         # Where each courier is, and the courier's present job.
         self._places: list[Point] = []
@@ -110,15 +111,10 @@ class City:
 
     async def work_a_day(self) -> None:
         """Let all couriers connect, work a shift and disconnect. Raises CallError and TimeoutError."""
-        names = [f"courier-{number}" for number in range(COURIERS)]
         async with AsyncExitStack() as shift:
             self._apps = [
-                await shift.enter_async_context(
-                    AsyncCourierClient(
-                        self._target, name, self._wallet.token("courier", name), clock=self._clock.unix_s
-                    )
-                )
-                for name in names
+                await shift.enter_async_context(AsyncCourierClient(self._target, name, token, clock=self._clock.unix_s))
+                for name, token in self._tokens.items()
             ]
             self._places = self._new_places()
             await self._step(lambda app, number: app.go_online(self._places[number]))
