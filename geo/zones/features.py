@@ -11,7 +11,7 @@ from typing import Any
 import shapely
 
 from geo.zones.documents import MAX_BYTES, ZoneError, too_large
-from geo.zones.rings import BuiltPolygons
+from geo.zones.polygons import BuiltPolygons
 
 GEOMETRIES = (
     "Point",
@@ -46,17 +46,19 @@ class Document:
     json_violations: dict[int, str]
 
     def with_polygons(self, built: BuiltPolygons) -> str:
-        """Return the document as a FeatureCollection with the geometries that ``built`` has changed.
+        """Return the document as a FeatureCollection with the geometries that ``built`` has repaired.
 
         Returns the text itself if nothing has changed.
         """
         is_collection = self.collection["type"] == "FeatureCollection"
-        if is_collection and not built.changed.any() and not self.text.startswith("\ufeff"):
+        if is_collection and not built.repairs and not self.text.startswith("\ufeff"):
             return self.text
         given = self.collection["features"] if is_collection else [_feature_of(self.collection)]
         features = [
-            feature | {"geometry": json.loads(shapely.to_geojson(polygon))} if changed else feature
-            for feature, polygon, changed in zip(given, built.polygons, built.changed.tolist(), strict=True)
+            feature | {"geometry": json.loads(shapely.to_geojson(built.polygons[index]))}
+            if index in built.repairs
+            else feature
+            for index, feature in enumerate(given)
         ]
         whole = self.collection if is_collection else {"type": "FeatureCollection"}
         document = json.dumps(

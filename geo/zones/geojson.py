@@ -2,9 +2,9 @@
 
 A document is a FeatureCollection, a Feature or a geometry. It contains at most MAX_ZONES zones and MAX_POINTS points.
 The bounding boxes of its zones overlap in at most MAX_OVERLAPS pairs. Small errors of polygons are repaired (see
-``geo.zones.repairs``).
+``geo.zones.polygons``).
 
-Parsing the largest document takes less than a second, which is still too long for an event loop. So the most recent
+Parsing the largest document takes about a second, which is too long for an event loop. So the most recent
 documents are cached by their text, and each is parsed only once.
 """
 
@@ -19,8 +19,7 @@ import shapely
 
 from geo.zones.documents import Violations, ZoneError, text_violation
 from geo.zones.features import Feature, read_features
-from geo.zones.repairs import Geometries
-from geo.zones.rings import BuiltPolygons, build_polygons
+from geo.zones.polygons import BuiltPolygons, Geometries, build_polygons
 from geo.zones.zone_set import EVERY_VEHICLE, VEHICLES, Rule, Zone, ZoneSet
 
 SURGE_LIMITS = (1.0, 10.0)
@@ -112,9 +111,7 @@ def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
     violations.raise_if_any()
     polygons = built.polygons[placed]
     shapely.prepare(polygons)
-    repairs = tuple(
-        f"{labels[index]}: {sentence}" for index in sorted(built.repairs) for sentence in built.repairs[index]
-    )
+    repairs = tuple(f"{labels[index]}: {sentence}" for index, sentence in built.repairs.items())
     zone_set = ZoneSet(
         tuple(replace(zones[index], polygon=polygon) for index, polygon in zip(placed, polygons, strict=True)),
         document.with_polygons(built) if checked else text,

@@ -14,7 +14,6 @@ import numpy.typing as npt
 import shapely
 
 from geo.units import Bools, Floats, Ints
-from geo.zones.meridian import with_both_meridians
 
 # The number of points in a batch. Each may lie in the bounding boxes of hundreds of zones.
 POINTS_AT_A_TIME = 4096
@@ -64,12 +63,12 @@ class Zone:
 class ZoneSet:
     """All zones of a market. Without a service area, the whole world is served.
 
-    ``document``: the GeoJSON text, with all repairs and cuts. ``repairs``: a sentence for each repair.
+    ``document``: the GeoJSON text, with all repairs. ``repairs``: a sentence for each repair.
     """
 
     def __init__(self, zones: tuple[Zone, ...] = (), document: str = "", repairs: tuple[str, ...] = ()) -> None:
         self.zones, self.document, self.repairs = zones, document, repairs
-        self._polygons = with_both_meridians(np.array([zone.polygon for zone in zones], object))
+        self._polygons = np.array([zone.polygon for zone in zones], object)
         self._tree = shapely.STRtree(self._polygons)
         self._bars = np.array([zone.vehicles if zone.rule is Rule.NO_ENTRY else 0 for zone in zones], np.int64)
         self.has_service_area = any(zone.rule is Rule.SERVICE_AREA for zone in zones)
@@ -90,8 +89,7 @@ class ZoneSet:
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the polygons as WKB. Prepared polygons cannot be pickled, so unpickling prepares them again."""
         rows = [(zone.name, zone.rule, zone.vehicles, zone.multiplier, zone.kind) for zone in self.zones]
-        polygons = np.array([zone.polygon for zone in self.zones], object)
-        return _rebuilt, (rows, shapely.to_wkb(polygons), self.document, self.repairs)
+        return _rebuilt, (rows, shapely.to_wkb(self._polygons), self.document, self.repairs)
 
     def warm_up(self) -> None:
         """Build the spatial indices, so that the first look-up is fast."""
@@ -139,17 +137,17 @@ class ZoneSet:
     def inside(self, name: str, latitudes: Floats, longitudes: Floats) -> Bools:
         """Return a mask of the points inside the zones with this name, shape (n,)."""
         inside = np.zeros(latitudes.size, bool)
-        for zone, polygon in zip(self.zones, self._polygons, strict=True):
+        for zone in self.zones:
             if zone.name == name:
-                inside |= shapely.intersects_xy(polygon, longitudes, latitudes)
+                inside |= shapely.intersects_xy(zone.polygon, longitudes, latitudes)
         return inside
 
     def in_service_area(self, latitudes: Floats, longitudes: Floats) -> Bools:
         """Return a mask of the points that are served, shape (n,)."""
         inside = np.full(latitudes.size, not self.has_service_area)
-        for zone, polygon in zip(self.zones, self._polygons, strict=True):
+        for zone in self.zones:
             if zone.rule is Rule.SERVICE_AREA:
-                inside |= shapely.intersects_xy(polygon, longitudes, latitudes)
+                inside |= shapely.intersects_xy(zone.polygon, longitudes, latitudes)
         return inside
 
     def refusal(self, latitude: float, longitude: float, end: str) -> str | None:

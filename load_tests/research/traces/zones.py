@@ -29,7 +29,7 @@ from geo.units import Floats, Ints
 from geo.zones.documents import Violations, ZoneError, read_document
 from geo.zones.features import Feature, read_features
 from geo.zones.geojson import MAX_POINTS, MAX_ZONES
-from geo.zones.rings import build_polygons
+from geo.zones.polygons import build_polygons
 from load_tests.research.traces.columns import floats
 from load_tests.research.traces.csv_tables import csv_batches
 from load_tests.research.traces.errors import TraceError
@@ -226,9 +226,7 @@ def _from_geojson(path: Path) -> tuple[dict[int, BaseGeometry], tuple[str, ...]]
             parts_of_zone.setdefault(number, []).append(polygon)
     if numbers and not parts_of_zone:
         raise TraceError("no feature has a geometry")
-    repairs = tuple(
-        f"zone {numbers[index]}: {message}" for index in sorted(built.repairs) for message in built.repairs[index]
-    )
+    repairs = tuple(f"zone {numbers[index]}: {message}" for index, message in built.repairs.items())
     return {number: shapely.union_all(parts) for number, parts in parts_of_zone.items()}, repairs
 
 

@@ -95,7 +95,7 @@ WRONG: dict[str, Any] = {
     "not on Earth": square(500, 0, 1),
     "no area": {"type": "Feature", "properties": {}, "geometry": {"type": "Point", "coordinates": [0, 0]}},
     "cannot be read": CITY | {"geometry": {"type": "Polygon", "coordinates": [[[0, 0], [1, "1"], [1, 1], [0, 0]]]}},
-    "its inside is not clear": CITY | {"geometry": {"type": "Polygon", "coordinates": [WIDE]}},
+    "split the zone": CITY | {"geometry": {"type": "Polygon", "coordinates": [WIDE]}},
     "the name": square(0, 0, 1, name="x" * 101),
 }
 

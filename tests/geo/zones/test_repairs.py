@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import json
 import math
 
-import numpy as np
 import pytest
 import shapely
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from geo.zones import repairs, rings
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson, zones_of_log
-from tests.support.zones import CHANGES, SQUARE, TRIFLES, collection, feature, spiked, square
+from tests.support.zones import CHANGES, SQUARE, TRIFLES, collection, feature, square
 
 
 @pytest.mark.parametrize("parts", TRIFLES.values(), ids=TRIFLES)
@@ -65,57 +62,6 @@ def test_a_repair_changes_the_area_by_less_than_a_ten_thousandth(corners: list[t
     assert bool(zones.repairs) == (not drawn.is_valid)
 
 
-def star(points: int) -> list[list[float]]:
-    """Return a ring in which nearly every segment crosses every other."""
-    turn = np.arange(points + 1) % points * (points // 2) * 2 * math.pi / points
-    return np.column_stack([7 + np.cos(turn), 50 + np.sin(turn)]).tolist()
-
-
-def knot(points: int) -> list[list[float]]:
-    """Return the square with a tiny star in its southern side."""
-    tiny = [[7.05 + (x - 7) * 1e-6, 50 + (y - 50) * 1e-6] for x, y in star(points)]
-    return [SQUARE[0], *tiny, *SQUARE[1:]]
-
-
-def nested(rings: int) -> list[list[list[list[float]]]]:
-    """Return the square and tiny squares beside it, each inside the next."""
-    return [
-        [SQUARE],
-        *(
-            [square(8 - size, 50 - size, 2 * size)["geometry"]["coordinates"][0]]
-            for size in (np.arange(1, rings) * 1e-8).tolist()
-        ),
-    ]
-
-
-# Without a limit, the repair of each takes from seconds to many minutes.
-TANGLES = {
-    "a star of 51 points": [[star(51)]],
-    "a star of 301 points": [[star(301)]],
-    "a star of 4,001 points": [[star(4_001)]],
-    "a star beside a square": [[SQUARE], [star(301)]],
-    "a knot in a side": [[knot(75)]],
-    "a star as a hole": [[SQUARE, star(101)]],
-    "nested shells": nested(1_000),
-}
-
-
-@pytest.mark.parametrize("parts", TANGLES.values(), ids=TANGLES)
-def test_a_polygon_that_takes_too_long_to_repair_is_refused(parts: list, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(repairs.shapely, "make_valid", None)
-    with pytest.raises(ZoneError, match="too tangled"):
-        zones_from_geojson(collection(feature(*parts)))
-
-
-@pytest.mark.parametrize("parts", [1, 2])
-def test_thousands_of_rings_within_each_other_are_refused(parts: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rings.shapely, "is_valid", None)
-    squares = [square(8 - size, 50 - size, 2 * size)["geometry"]["coordinates"][0] for size in np.linspace(1, 2, 3_000)]
-    polygons = [squares[::-1]] if parts == 1 else [[one] for one in squares]
-    with pytest.raises(ZoneError, match="within each other"):
-        zones_from_geojson(collection(feature(*polygons)))
-
-
 def test_lines_drawn_back_and_forth_are_repaired() -> None:
     """Some published zones contain a ring that goes to and fro between few points, or a line drawn twice."""
     to_and_fro = [[8, 50], [8, 50.1]] * 200
@@ -123,11 +69,3 @@ def test_lines_drawn_back_and_forth_are_repaired() -> None:
     drawn = [SQUARE[0], *line, *line[::-1], *SQUARE[1:]]
     zones = zones_from_geojson(collection(feature([drawn], [to_and_fro])))
     assert len(zones.repairs) == 1
-
-
-def test_repairs_of_a_document_share_one_budget(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(repairs, "MAX_POINTS", 20)
-    spikes = [square(0, 0, 1) | {"geometry": {"type": "Polygon", "coordinates": [spiked(0.5, 0.01)]}}] * 4
-    with pytest.raises(ZoneError) as refused:
-        zones_from_geojson(json.dumps({"type": "FeatureCollection", "features": spikes}))
-    assert refused.value.count == 2

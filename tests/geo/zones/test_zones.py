@@ -75,21 +75,6 @@ def test_many_points_together_are_in_the_same_zones_as_one_by_one() -> None:
         assert [zone.name for zone, inside in zip(zones.zones, member[:, index], strict=True) if inside] == alone
 
 
-@pytest.mark.parametrize("west", [179.0, -181.0])
-def test_a_zone_across_the_antimeridian_contains_both_sides(west) -> None:
-    zones = zones_from_geojson(collection(square(west, 0, 2, name="fiji")))
-    assert zones.membership(np.array([1.0] * 4), np.array([179.5, -179.5, 178.5, -178.5])).tolist() == [
-        [True, True, False, False]
-    ]
-
-
-def test_a_ring_that_jumps_across_the_antimeridian_goes_the_short_way() -> None:
-    zone = square(0, 0, 1, name="fiji")
-    zone["geometry"]["coordinates"] = [[[179, 0], [-179, 0], [-179, 2], [179, 2], [179, 0]]]
-    zones = zones_from_geojson(collection(zone))
-    assert [bool(zones.at(1.0, lng)) for lng in (179.5, -179.5, 0.0, 90.0)] == [True, True, False, False]
-
-
 def test_queues_and_overrides_are_found_by_place() -> None:
     queue, surge = square(0, 0, 2, name="airport", rule="queue"), square(1, 1, 2, name="match", rule="surge_override")
     surge["properties"]["multiplier"] = 1.8

@@ -150,10 +150,9 @@ async def width_of_map(page: Page) -> float:
     return width
 
 
-@pytest.mark.parametrize("west", [179, -181])
-async def test_a_market_at_the_antimeridian_fills_the_map(demo: DemoServer, seen: Seen, empty, west: float) -> None:
+async def test_a_market_at_the_antimeridian_fills_the_map(demo: DemoServer, seen: Seen, empty) -> None:
     await feed_with(seen.page, empty)
-    await draw_zones(seen, demo, feature("a", box(west, -18, west + 2, -17)), feature("b", box(178, -18, 178.5, -17)))
+    await draw_zones(seen, demo, *(feature(str(lng), box(lng, -18, lng + 1, -17)) for lng in (178, -180)))
     assert 3 < await width_of_map(seen.page) < 9
     assert seen.faults == []
 

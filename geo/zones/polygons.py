@@ -1,0 +1,159 @@
+"""Build polygons from GeoJSON geometries, and let Shapely repair those whose intended area is clear.
+
+Published zones often touch themselves, repeat points or contain rings of two points. Such a polygon is repaired if that
+changes its area by less than MAX_CHANGE. Otherwise its meaning is not clear, as with an outer ring inside another.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+import shapely
+
+from geo.units import Floats
+from geo.zones.documents import Violations, ZoneError
+
+Geometries = npt.NDArray[Any]
+
+# The share of the area that a repair may change.
+MAX_CHANGE = 1e-4
+UNREADABLE = "the geometry cannot be read"
+# RFC 7946, section 3.1.9, asks for polygons that are cut at the antimeridian.
+ACROSS = (
+    "a ring spans {west:g} to {east:g} degrees of longitude: split the zone at 180 degrees, into a MultiPolygon whose"
+    " parts lie within -180 to 180 degrees and are at most 180 degrees wide"
+)
+# Advice by the beginning of Shapely's reason why a polygon is invalid.
+ADVICE = {
+    "Nested shells": ": an outer ring lies inside another; make it a hole of that polygon, or leave it out",
+    "Self-intersection": ": the outline crosses itself; move the corners there, or draw two zones",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class BuiltPolygons:
+    """The polygons of a document.
+
+    - ``polygons`` (features,): a shapely Polygon or MultiPolygon, or None for a feature without a geometry.
+    - ``repairs``: a sentence about each repair, by the index of the feature.
+    """
+
+    polygons: Geometries
+    repairs: dict[int, str]
+
+
+def build_polygons(
+    geometries: Sequence[object], violations: Violations, most_points: int | None = None, repair: bool = True
+) -> BuiltPolygons:
+    """Return the polygons of all GeoJSON geometries, and add a violation for each geometry without a valid polygon.
+
+    ``most_points``: the limit on points in the document, or None for a document from a log, which is not checked again.
+    ``repair`` False: an invalid geometry is a violation. Raises ZoneError if there are too many points.
+    """
+    built = BuiltPolygons(np.full(len(geometries), None, object), {})
+    for index, geometry in enumerate(geometries):
+        try:
+            built.polygons[index] = _polygon(geometry, checked=most_points is not None)
+        except ValueError as error:
+            violations.add(index, str(error))
+    points = int(shapely.get_num_coordinates(built.polygons).sum())
+    if most_points is not None and points > most_points:
+        raise ZoneError(f"{points} points: at most {most_points} are allowed; draw the zones with fewer")
+    is_sound = shapely.is_valid(built.polygons) & (shapely.area(built.polygons) > 0)
+    for index in np.flatnonzero(shapely.is_geometry(built.polygons) & ~is_sound).tolist():
+        try:
+            built.polygons[index], built.repairs[index] = _repaired(built.polygons[index], allowed=repair)
+        except ValueError as error:
+            violations.add(index, str(error))
+    return built
+
+
+# --- Reading
+
+
+def _polygon(geometry: object, checked: bool) -> Any:
+    """Return the Polygon or MultiPolygon of a geometry, or None if it has no positions. Raises ValueError."""
+    parts = []
+    for rings in _parts(geometry):
+        shell, *holes = map(_ring, [rings[0], *filter(None, rings[1:])])
+        parts.append(shapely.Polygon(shell, holes))
+        if checked:
+            _check_longitudes(parts[-1])
+    return shapely.MultiPolygon(parts) if len(parts) > 1 else next(iter(parts), None)
+
+
+def _parts(geometry: object) -> Iterator[list[list[Any]]]:
+    """Yield the rings of each polygon of a geometry that has positions (RFC 7946, section 3.2). Raises ValueError."""
+    remaining = [] if geometry is None else [geometry]
+    while remaining:
+        match remaining.pop():
+            case {"type": "GeometryCollection", "geometries": list(members)}:
+                remaining += reversed(members)
+            case {"type": "MultiPolygon", "coordinates": list(parts)}:
+                remaining += ({"type": "Polygon", "coordinates": rings} for rings in reversed(parts))
+            case {"type": "Polygon", "coordinates": list(rings)} if all(isinstance(ring, list) for ring in rings):
+                if any(rings):
+                    yield rings
+            case {"type": "GeometryCollection" | "MultiPolygon" | "Polygon"}:
+                raise ValueError(f"{UNREADABLE}: geometries, polygons and rings must be lists")
+            case {"type": str(kind)}:
+                raise ValueError(f"has no area: the geometry must be a Polygon or MultiPolygon, not {kind[:20]!a}")
+            case _:
+                raise ValueError("the geometry must be a Polygon or MultiPolygon")
+
+
+def _ring(positions: list[Any]) -> Floats:
+    """Return longitudes and latitudes, shape (n, 2). A short ring repeats its first point. Raises ValueError."""
+    pairs = [position[:2] if isinstance(position, list) else [] for position in positions]
+    if set(map(len, pairs)) != {2} or not set(map(type, chain.from_iterable(pairs))) <= {int, float}:
+        raise ValueError(f"{UNREADABLE}: a ring needs positions, each a list of two or more numbers")
+    try:
+        points = np.array(pairs + pairs[:1] * (4 - len(pairs)), np.float64)
+    except OverflowError as error:
+        raise ValueError(f"{UNREADABLE}: a number is too large") from error
+    is_on_earth = (np.abs(points) <= (360.0, 90.0)).all(axis=1)
+    if not is_on_earth.all():
+        x, y = points[is_on_earth.argmin()]
+        raise ValueError(f"[{x:g}, {y:g}] is not on Earth: positions are [longitude, latitude] in degrees")
+    return points
+
+
+def _check_longitudes(part: Any) -> None:
+    """Raise ValueError if a polygon crosses the antimeridian, or may be meant to. A band around the globe does not."""
+    west, south, east, north = part.bounds
+    is_band = east - west == 360 and np.isclose(part.area, 360 * (north - south))
+    if max(-west, east) > 180 or (east - west > 180 and not is_band):
+        raise ValueError(ACROSS.format(west=west, east=east))
+
+
+# --- Repairs
+
+
+def _repaired(polygon: Any, allowed: bool) -> tuple[Any, str]:
+    """Return a repaired polygon and a sentence about the repair. Raises ValueError with the violation."""
+    reason, area = _reason(polygon), polygon.area
+    if not allowed:
+        raise ValueError(f"invalid: {reason}")
+    repaired = shapely.make_valid(polygon, method="structure", keep_collapsed=False)
+    if not repaired.area > 0:
+        raise ValueError("has no area")
+    change = abs(repaired.area - area)
+    if not change < MAX_CHANGE * area or not repaired.is_valid:
+        share = f"{100 * change / area:.2g} %" if area > 0 else "more than 100 %"
+        advice = ADVICE.get(reason.partition(" near ")[0], "")
+        raise ValueError(f"invalid: {reason} (a repair changes its area by {share}){advice}")
+    return repaired, f"repaired: {reason} (its area changes by {100 * change / area:.1g} %)"
+
+
+def _reason(polygon: Any) -> str:
+    """Return why a polygon is invalid, and where, to four decimals."""
+    kind, _, place = str(shapely.is_valid_reason(polygon)).partition("[")
+    if not place:
+        return kind
+    longitude, latitude = map(float, place.rstrip("]").split())
+    return f"{kind} near latitude {latitude:.4f}, longitude {longitude:.4f}"
