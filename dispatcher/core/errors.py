@@ -223,6 +223,17 @@ class NewerLog(DispatchError):
         )
 
 
+class OlderDatabase(DispatchError):
+    """The database, or a log in it, has a form that this version no longer converts."""
+
+    def __init__(self, subject: str, commit: str) -> None:
+        super().__init__(
+            "DATABASE_OLDER",
+            f"{subject} is from a version of gig-dispatch before commit {commit}, and is left unchanged: "
+            "start each market once with that commit, stop it when it is ready, then start this version",
+        )
+
+
 class PolicyError(DispatchError):
     """A policy is invalid."""
 

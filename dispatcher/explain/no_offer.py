@@ -156,9 +156,7 @@ def _recomputed(opened: Round, body: events_pb.RoundSettled) -> tuple[Candidates
     assignment = solve(opened.problem)
     assigned, planned = outcome(opened, assignment)
     logged = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False))
-    # Logs of earlier versions only count the planned jobs.
-    is_same_plan = planned == logged if logged else len(planned) == body.held
-    is_same = assignment.digest == body.eligible_digest and assigned == body.assigned_numbers[:] and is_same_plan
+    is_same = assignment.digest == body.eligible_digest and assigned == body.assigned_numbers[:] and planned == logged
     return assignment.candidates, is_same
 
 

@@ -19,7 +19,6 @@ from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
-from dispatcher.log.conversion import JobNumbers
 from dispatcher.log.files import LogFileError, last_event, open_log, read_log_part, skipped_in, write_event
 from gig.v1 import events_pb2 as events_pb
 
@@ -135,13 +134,13 @@ async def write_part(
 
 def events_of(parts: list[Part]) -> Iterator[events_pb.Event]:
     """Yield all events of a backup. Raise BackupError for a damaged file, or one that does not match its name."""
-    skipped, numbers = skipped_in(part.path for part in parts), JobNumbers()
+    skipped = skipped_in(part.path for part in parts)
     for part in parts:
         sequence = part.first - 1
         try:
             for event in read_log_part(part.path, sequence, skipped):
                 sequence = event.sequence
-                yield numbers.add_to(event)
+                yield event
         except LogFileError as error:
             raise BackupError(str(error)) from error
         if sequence != part.last:

@@ -20,11 +20,15 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # the stubs lack it
 
 from dispatcher.core.times import check_event_time, micros, timestamp
-from dispatcher.log.conversion import JobNumbers, convert
+from dispatcher.log.conversion import OLDEST_COMMIT, convert, is_too_old
 from dispatcher.market.engine.quarantine import Subject
 from gig.v1 import events_pb2 as events_pb
 
 NEWER_VERSION = "was written by a newer version of gig-dispatch"
+TOO_OLD = (
+    f"was written by a version before commit {OLDEST_COMMIT}: start its market once with that commit (after gig "
+    "restore, if you have only a backup), and export it or back it up again"
+)
 
 # Largest event that is read, in bytes. A round with 10,000 couriers has a few hundred thousand.
 MAX_EVENT = 256 << 20
@@ -157,7 +161,7 @@ def read_log(path: Path, skipped: Skipped | None = None) -> Iterator[events_pb.E
     if skipped is None:
         # A pipe can be read only once. Exports through pipes already contain EventSkipped.
         skipped = skipped_in([path]) if path.is_file() else {}
-    events = map(JobNumbers().add_to, read_log_part(path, 0, skipped))
+    events = read_log_part(path, 0, skipped)
     first = next(events, None)
     if first is None:
         raise LogFileError(f"{path}: is empty: write the log again with gig log export")
@@ -189,6 +193,8 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
                 event = skipped_event(last, event, None, subject, micros(before.time))
             elif violation := violation_of(event):
                 raise LogFileError(f"{path}: event {last} {violation}: {_remedy(violation)}")
+            if is_too_old(event):
+                raise LogFileError(f"{path}: {TOO_OLD}")
             yield convert(event)
 
 

@@ -19,12 +19,14 @@ from dispatcher.core.errors import (
     LogRewound,
     NewerLog,
     NotFound,
+    OlderDatabase,
     RestoreUnfinished,
     StaleWriter,
     WrongState,
 )
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
+from dispatcher.log.conversion import OLDEST_COMMIT
 from dispatcher.log.files import NEWER_VERSION, violation_of
 from dispatcher.log.sql import Connection, Database, migrations, only_row, query, replicated
 from gig.v1 import events_pb2 as events_pb
@@ -34,6 +36,8 @@ log = logging.getLogger(__name__)
 
 # Key of the lock for migrations: any constant that all processes share.
 MIGRATION_LOCK = 7_164_190_001
+# The last migration of OLDEST_COMMIT.
+OLDEST_SCHEMA = 16
 # Events in one query. Between two queries, a server that loads its log can react to signals.
 READ_BATCH = 1_000
 # Larger than every sequence.
@@ -64,7 +68,7 @@ LOST = (
 async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
     """Return a pool of connections to the database, after migrating it to the current schema.
 
-    Raises ClientConfigurationError for a pooler in transaction mode.
+    Raises ClientConfigurationError for a pooler in transaction mode, and OlderDatabase.
     """
     connector = Connector(dsn) if isinstance(dsn, str) else dsn
     connection = await connector.connect(command_timeout=MIGRATION_LIMIT_S)
@@ -78,11 +82,12 @@ async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
 
 
 async def migrate(connection: Connection) -> None:
-    """Apply missing migrations, each in a transaction, under an advisory lock."""
+    """Apply missing migrations, each in a transaction, under an advisory lock. Raise OlderDatabase."""
     await connection.execute("SELECT pg_advisory_lock($1)", MIGRATION_LOCK)
     try:
         await connection.execute("CREATE TABLE IF NOT EXISTS migration (number int PRIMARY KEY)")
         done = {row["number"] for row in await connection.fetch("SELECT number FROM migration")}
+        await _check_age(connection, max(done, default=0))
         for number, text in migrations():
             if number not in done:
                 async with connection.transaction():
@@ -90,6 +95,14 @@ async def migrate(connection: Connection) -> None:
                     await connection.execute("INSERT INTO migration (number) VALUES ($1)", number)
     finally:
         await connection.execute("SELECT pg_advisory_unlock($1)", MIGRATION_LOCK)
+
+
+async def _check_age(connection: Connection, schema: int) -> None:
+    """Raise OlderDatabase if OLDEST_COMMIT has yet to migrate the database, or to convert one of its logs."""
+    if 0 < schema < OLDEST_SCHEMA:
+        raise OlderDatabase("this database", OLDEST_COMMIT)
+    if schema == OLDEST_SCHEMA and (market_id := await connection.fetchval(query("not_upgraded"))):
+        raise OlderDatabase(f"the log of market {market_id!r}", OLDEST_COMMIT)
 
 
 def moment(time_us: int) -> datetime:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator
 
 from google.protobuf.message import DecodeError
 
 from dispatcher.core.errors import StaleWriter
-from dispatcher.log.conversion import JobNumbers, convert
+from dispatcher.log.conversion import convert
 from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
 from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
 from gig.v1 import events_pb2 as events_pb
@@ -24,12 +23,6 @@ class _ConvertingReader(LogReader):
     def event_of(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
         return convert(LogReader.event_of(market_id, sequence, body))
 
-    async def read(self, after: int = 0) -> AsyncIterator[events_pb.Event]:
-        """Yield the events after a sequence. Old jobs get their numbers only if the reading begins with the log."""
-        numbers = JobNumbers()
-        async for event in super().read(after):
-            yield event if after else numbers.add_to(event)
-
 
 async def in_present_form(reader: LogReader) -> LogReader:
     """Return a reader that yields the events of the same log in the present form, and changes nothing."""
@@ -39,10 +32,11 @@ async def in_present_form(reader: LogReader) -> LogReader:
 
 
 async def upgrade_log(store: LogStore) -> bool:
-    """Convert the log in one transaction, unless that is done. Return whether snapshots and tables were dropped.
+    """Convert the log in one transaction, unless that is done. Return whether it was converted now.
 
-    The caller must hold the market's lock and have acquired ``store``. Loading the market computes snapshots and tables
-    again. Raises StaleWriter, and changes nothing, if another process acquires the market meanwhile.
+    The caller must hold the market's lock and have acquired ``store``. Snapshots are dropped, and so are the tables if
+    an event has changed: loading the market computes them again. Raises StaleWriter, and changes nothing, if another
+    process acquires the market meanwhile.
     """
     market_id = store.market_id
     if not await store.pool.fetchval(query("needs_upgrade"), market_id):
@@ -50,22 +44,20 @@ async def upgrade_log(store: LogStore) -> bool:
     log.info("upgrading the log of market %r: reading %d events", market_id, store.last_sequence)
     async with store.pool.acquire() as connection, connection.transaction():
         await begin_rewriting(connection, market_id)
-        changed, is_outdated = await _convert_events(connection, market_id)
-        if is_outdated:
-            await connection.execute(query("drop_snapshots_from"), market_id, 0, timeout=MIGRATION_LIMIT_S)
+        changed = await _convert_events(connection, market_id)
+        await connection.execute(query("drop_snapshots_from"), market_id, 0, timeout=MIGRATION_LIMIT_S)
+        if changed:
             await connection.execute(query("reset_tables"), market_id, timeout=MIGRATION_LIMIT_S)
             await note_rewriting(connection, market_id, store.last_sequence + 1)
         if not await connection.fetchval(query("end_upgrade"), market_id, store.epoch):
             raise StaleWriter(market_id)
-    rest = "; computing its state and tables again" if is_outdated else ""
-    log.info("upgraded the log of market %r: %d events converted%s", market_id, changed, rest)
-    return is_outdated
+    log.info("upgraded the log of market %r: %d events converted; computing its state again", market_id, changed)
+    return True
 
 
-async def _convert_events(connection: Connection, market_id: str) -> tuple[int, bool]:
-    """Rewrite the events of earlier forms. Return their number, and whether snapshots and tables are outdated."""
-    after, read, changed, has_old_snapshots = 0, 0, 0, False
-    numbers = JobNumbers()
+async def _convert_events(connection: Connection, market_id: str) -> int:
+    """Rewrite the events of an earlier form, and return their number."""
+    after, read, changed = 0, 0, 0
     while rows := await connection.fetch(query("read"), market_id, after, READ_BATCH):
         converted = []
         for after, body in rows:
@@ -73,11 +65,9 @@ async def _convert_events(connection: Connection, market_id: str) -> tuple[int, 
                 event = events_pb.Event.FromString(body)
             except DecodeError:
                 continue  # loading the market reports it
-            # The versions that wrote such policies also wrote snapshots and tables that lack data.
-            has_old_snapshots |= event.HasField("policy_set") and not event.policy_set.keeps_terms
-            converted.append((after, event.SerializeToString(), numbers.add_to(convert(event))))
+            converted.append((after, event.SerializeToString(), convert(event)))
         changed += await write_changed(connection, "event", market_id, converted)
         read += len(rows)
         if read % REPORT_EVERY == 0:
             log.info("upgrading the log of market %r: %d events read", market_id, read)
-    return changed, changed > 0 or has_old_snapshots
+    return changed

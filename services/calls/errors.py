@@ -52,6 +52,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
         errors.MarketHeld: grpc.StatusCode.UNAVAILABLE,
         errors.RestoreUnfinished: grpc.StatusCode.UNAVAILABLE,
         errors.NewerLog: grpc.StatusCode.UNAVAILABLE,
+        errors.OlderDatabase: grpc.StatusCode.UNAVAILABLE,
         errors.DamagedLog: grpc.StatusCode.UNAVAILABLE,
         errors.RequestReused: grpc.StatusCode.ALREADY_EXISTS,
         errors.MarketUnavailable: grpc.StatusCode.UNAVAILABLE,

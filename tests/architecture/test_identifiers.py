@@ -72,7 +72,6 @@ ALLOWED = {
 ALLOWED_FILES = frozenset(
     {
         "dispatcher/log/privacy/erasure.py",
-        "dispatcher/log/conversion.py",
         "dispatcher/core/redaction/records.py",
         "services/cluster/bus/subjects.py",
         "services/feed/streams.py",

@@ -31,7 +31,6 @@ NAMES_PEOPLE = frozenset(
         "party_ids",
         "claimed_by",
         "entered_by",
-        "key",
     }
 )
 # Fields of the contract with texts that people write. texts.py knows who wrote them in each message.
@@ -57,7 +56,7 @@ NAMES_NO_ONE = complete(
             "reservation_offer_id",
             *("intervention_decision_id", "corrected_decision_id", "accepted_violations"),
             *("job_ids", "queued_job_ids", "set_aside_job_ids"),
-            "truncated_job_ids",
+            *("truncated_job_ids", "key"),
             *("planned_job_ids", "newly_planned_job_ids"),
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
             *("name", "description", "parameter", "source", "tag", "skills", "network", "currency_code"),

@@ -66,15 +66,10 @@ class Pseudonyms:
             elif field.name in NAMES_PEOPLE and field.is_repeated:
                 value[:] = [self.pseudonym(person_id) for person_id in value]
             elif field.name in NAMES_PEOPLE:
-                setattr(record, field.name, self._renamed(field.name, value))
+                setattr(record, field.name, SEPARATOR.join(map(self.pseudonym, value.split(SEPARATOR))))
             elif field.name in TEXT_FIELDS and field.type == field.TYPE_STRING:
                 if field.is_repeated:
                     record.ClearField(field.name)
                 else:
                     setattr(record, field.name, REMOVED)
         return record
-
-    def _renamed(self, field: str, text: str) -> str:
-        if field == "key":  # the key of a request contains the caller and the request_id
-            return self.pseudonym(text)
-        return SEPARATOR.join(map(self.pseudonym, text.split(SEPARATOR)))

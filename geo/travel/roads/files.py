@@ -79,8 +79,6 @@ def load_tables(path: Path) -> tuple[dict[Profile, CellTable], bytes]:
 
 
 def _why_missing(path: Path, command: str) -> str:
-    if any(Path(f"{path}.{ending}").exists() for ending in ("roads.npz", "osrm.mldgr")):
-        return f"an earlier version prepared this road network; prepare its extract again with {command}"
     if indexes := sorted([*path.glob(f"*.roads/{INDEX}"), *path.parent.glob(f"*.roads/{INDEX}")]):
         near = ", ".join(str(index.parent.with_suffix("")) for index in indexes)
         return f"no prepared road network; give a prepared one ({near}), or make one with `gig travel roads`"

@@ -7,7 +7,6 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache
-from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -16,8 +15,6 @@ from google.protobuf.message import Message
 from dispatcher.core.ids import TOKEN_BYTES, id_of_token, new_id
 from dispatcher.core.messages import parts
 from dispatcher.explain.index import decisions_of
-from dispatcher.log.files import read_log
-from dispatcher.market import Market
 from dispatcher.market.engine.market import Event
 from dispatcher.market.shared import review_procedure as procedure
 from dispatcher.money.tariffs import BASIS_POINTS
@@ -139,19 +136,3 @@ def test_ids_differ_by_market_kind_sequence_index_and_secret() -> None:
         for index in (0, 1, 11)
     }
     assert len(made) == 2 * 2 * 3 * 3 * 3
-
-
-# Later logs hold ids of decisions that are made from nothing else.
-FIRST_LOGS = sorted((Path(__file__).parents[1] / "logs").glob("schema-[1-8].log.gz"))
-
-
-@pytest.mark.parametrize("path", FIRST_LOGS, ids=lambda path: path.name)
-def test_decisions_of_earlier_logs_keep_their_ids(path) -> None:
-    events = list(read_log(path))
-    Market.replay(events)
-    keys = [key for event in events for key in decisions_of(event)]
-    assert any(key.decision_id.startswith("price:") for key in keys)
-    for key in keys:
-        assert not TOKEN.fullmatch(key.decision_id.rpartition("-")[2])
-        if key.decision_id.startswith("price:"):
-            assert key.decision_id == f"price:{key.job_id}"

@@ -14,7 +14,7 @@ from dispatcher.core.events import jobs_of
 from dispatcher.log import lookups
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import migrations
-from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, KnownEnd, LogStore, migrate, open_pool
+from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, OLDEST_SCHEMA, KnownEnd, LogStore, migrate, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2
 from tests.support.kit import Bench
@@ -176,7 +176,7 @@ async def test_migrations_are_applied_once_also_to_an_existing_log(pool, store: 
     async with pool.acquire() as connection:
         await migrate(connection)
         done = [row["number"] for row in await connection.fetch("SELECT number FROM migration ORDER BY number")]
-    assert done == [number for number, _ in migrations()] == list(range(1, len(done) + 1))
+    assert done == [number for number, _ in migrations()] == list(range(OLDEST_SCHEMA, done[-1] + 1))
     assert await store.length() > 0
 
 

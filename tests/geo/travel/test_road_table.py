@@ -121,8 +121,6 @@ def test_the_error_for_a_wrong_path_names_the_networks_nearby(tmp_path, wrong) -
     [
         ("other", "no prepared road network; make one with `gig travel roads"),
         ("city", "if it is an extract, run `gig travel roads .*city`"),
-        ("city.roads.npz", "an earlier version .* prepare its extract again with `gig travel roads EXTRACT --out"),
-        ("city.osrm.mldgr", "an earlier version"),
     ],
 )
 def test_the_error_says_how_to_get_a_missing_network(tmp_path, file, reason) -> None:

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections import OrderedDict
 from dataclasses import dataclass, field
-from pathlib import Path
 
 import pytest
 from hypothesis import example, given, settings
@@ -16,7 +14,6 @@ from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.events import EVENT_KINDS
 from dispatcher.core.redaction import Erased, people_in, redacted
 from dispatcher.explain.decisions import explain
-from dispatcher.log.files import read_log
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.apply import _APPLY
@@ -297,31 +294,6 @@ def test_the_market_refuses_repeated_requests_of_an_erased_person_and_of_nobody_
             with pytest.raises(WrongState, match="before your data was erased"):
                 market.subject(request)
             assert market.subject(request._replace(digest=2)) is None
-
-
-RETAINED = sorted((Path(__file__).parents[2] / "logs").glob("schema-*.log.gz"))
-
-
-@pytest.mark.parametrize("path", RETAINED, ids=lambda path: path.name)
-def test_people_on_logs_of_earlier_versions_can_be_erased(path) -> None:
-    log = list(read_log(path))
-    everybody = OrderedDict.fromkeys(name for event in log for name in people_in(event) if name not in ("", "opening"))
-    for person in everybody:
-        own = {
-            event.job_placed.job.job_id
-            for event in log
-            if event.HasField("job_placed") and event.job_placed.job.client_id == person
-        }
-        erased = Erased(person, PSEUDONYM, frozenset(own))
-        rows = [(event.sequence, event.SerializeToString()) for event in log]
-        found = redact(rows, erased)
-        new = dict(zip(found.sequences, found.bodies, strict=True))
-        events = [events_pb.Event.FromString(new.get(sequence, body)) for sequence, body in rows]
-        assert not any(person in people_in(event) for event in events)
-        assert not any(event.request.key.startswith(f"{person}:") for event in events)
-        market = Market.replay(copies(log))
-        market.rename_person(erased, found.touched)
-        assert market.snapshot() == Market.replay(events).snapshot()
 
 
 def test_every_kind_of_event_says_where_its_caller_is() -> None:

@@ -5,12 +5,10 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-import asyncpg
 import pytest
 from typer.testing import CliRunner, Result
 
 from dispatcher.core.errors import DispatchError
-from dispatcher.log.sql import migrations
 from services.analysis.tables.catalogue import CATALOGUE
 from services.analysis.tables.database import Target
 from services.cli.main import app
@@ -117,32 +115,3 @@ def test_a_wrong_target_is_explained_without_the_password(arguments: list[str], 
     assert ended.exit_code == code
     assert message in ended.stderr
     assert "hidden" not in ended.output
-
-
-@pytest.mark.parametrize(
-    ("before", "views", "functions"),
-    [
-        ("", [], 0),
-        ("CREATE VIEW public.mine AS SELECT * FROM gig_v1.jobs", ["jobs"], 2),
-        ("CREATE ROLE stranger; SET LOCAL ROLE stranger", ["jobs", "offers"], 2),
-    ],
-    ids=["unused", "built upon", "without privilege"],
-)
-async def test_the_migration_drops_only_the_views_that_it_may_and_that_nobody_needs(
-    database: str, before: str, views: list[str], functions: int
-) -> None:
-    [migration] = [text for _, text in migrations() if "gig_v1" in text]
-    connection = await asyncpg.connect(database)
-    try:
-        await connection.execute(
-            "BEGIN; CREATE SCHEMA gig_v1; CREATE SCHEMA gig_protobuf;"
-            "CREATE FUNCTION gig_protobuf.fields() RETURNS int LANGUAGE sql AS 'SELECT 1';"
-            "CREATE FUNCTION gig_protobuf.micros() RETURNS int LANGUAGE sql AS 'SELECT gig_protobuf.fields()';"
-            "CREATE VIEW gig_v1.jobs AS SELECT gig_protobuf.micros(); CREATE VIEW gig_v1.offers AS SELECT 1;"
-            f"{before}; {migration}"
-        )
-        left = await connection.fetch("SELECT viewname FROM pg_views WHERE schemaname = 'gig_v1' ORDER BY 1")
-        count = "SELECT count(*) FROM pg_proc WHERE pronamespace = to_regnamespace('gig_protobuf')"
-        assert ([row["viewname"] for row in left], await connection.fetchval(count)) == (views, functions)
-    finally:
-        await connection.close()
