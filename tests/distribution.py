@@ -34,7 +34,6 @@ UNITS = {
     "tests/system/cluster/test_damaged_market.py": 15,
     "tests/system/programs/test_new_market.py": 15,
     "tests/system/server/test_limits.py": 12,
-    "tests/system/server/test_log_repair.py": 10,
     "tests/system/server/test_http_limits.py": 8,
     "tests/system/server/test_migrations.py": 8,
     "tests/system/pages/": 180,
@@ -51,7 +50,6 @@ UNITS = {
     # The tests of make test. Modules of a folder share logs, tables or the parsed source files.
     "tests/load_tests/research/": 70,
     "tests/load_tests/research/simulation/test_mdrp.py": 20,
-    "tests/services/worker/recovery/test_trial.py": 22,
     "tests/dispatcher/measures/": 12,
     "tests/load_tests/test_recorded_decisions.py": 10,
     "tests/dispatcher/market/engine/test_market_model.py": 12,

@@ -197,14 +197,22 @@ class RestoreUnfinished(DispatchError):
         )
 
 
+def remedy_for_damage(sequence: int) -> str:
+    """Return what an operator can do about an event that cannot be read or applied."""
+    return (
+        "go back to the version of gig-dispatch that wrote it, or restore a backup with "
+        f"gig restore --until {sequence - 1}, which loses this event and all later ones"
+    )
+
+
 class DamagedLog(DispatchError):
-    """An event on the log cannot be applied. An operator must repair the log before the market can be served."""
+    """An event on the log cannot be applied, because the storage is damaged or the code has changed."""
 
     def __init__(self, market_id: str, sequence: int, kind: str, where: str) -> None:
         super().__init__(
             "LOG_UNFOLDABLE",
             f"event {sequence} ({kind}) on the log of market {market_id!r} cannot be applied ({where}): "
-            "run gig log repair --dry-run to see the changes, then gig log repair",
+            + remedy_for_damage(sequence),
             market_id=market_id,
             sequence=str(sequence),
         )

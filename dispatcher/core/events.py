@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from enum import Flag
+from enum import Flag, StrEnum
 from functools import cache
 from operator import attrgetter
 from typing import Any
@@ -16,7 +16,6 @@ from dispatcher.core.complete import IncompleteTable, complete, known
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
 
 # --- Kinds of events
 
@@ -28,22 +27,18 @@ UNNAMED = ""
 # Value of ``author`` if no single field names the caller: dispatcher/core/redaction/records.py derives it.
 DERIVED = "(derived)"
 
-_CLIENT = types_pb.SUBJECT_KIND_CLIENT
-_COURIER = types_pb.SUBJECT_KIND_COURIER
-_JOB = types_pb.SUBJECT_KIND_JOB
-_MARKET = types_pb.SUBJECT_KIND_MARKET
-_NUDGE = types_pb.SUBJECT_KIND_NUDGE
-_OFFER = types_pb.SUBJECT_KIND_OFFER
-_PAY_PERIOD = types_pb.SUBJECT_KIND_PAY_PERIOD
-_POLICY = types_pb.SUBJECT_KIND_POLICY
-_QUEUE_PLACE = types_pb.SUBJECT_KIND_QUEUE_PLACE
-_RATING = types_pb.SUBJECT_KIND_RATING
-_REVIEW = types_pb.SUBJECT_KIND_REVIEW
-_ROUND = types_pb.SUBJECT_KIND_ROUND
-_SERIES = types_pb.SUBJECT_KIND_SERIES
-_STANDING = types_pb.SUBJECT_KIND_STANDING
-_SURGE = types_pb.SUBJECT_KIND_SURGE
-_ZONES = types_pb.SUBJECT_KIND_ZONES
+
+class Subject(StrEnum):
+    """What an event is about. The change feed keeps the events of one subject in order."""
+
+    JOB = "job"
+    PERSON = "person"
+    REVIEW = "review"
+    SERIES = "series"
+    POLICY = "policy"
+    ROUNDS = "rounds"
+    SURGE = "surge"
+    MARKET = "market"
 
 
 class Use(Flag):
@@ -72,14 +67,13 @@ class Use(Flag):
 class EventKind:
     """A kind of event. Paths lead from the body to a field, such as ``job.job_id``.
 
-    ``subject``: the kind of record to quarantine if an event cannot be applied: the smallest one that it changes.
-    ``subject_id``: path of its id; empty if the event's sequence identifies it. ``author``: path of the caller's id,
-    UNNAMED or DERIVED. ``jobs``: path of the ids of the jobs whose history lists the event; empty if there are none. In
-    a path, ``[]`` marks a repeated field.
+    ``subject_id``: path of the id of its subject; empty if that has none. ``author``: path of the caller's id, UNNAMED
+    or DERIVED. ``jobs``: path of the ids of the jobs whose history lists the event; empty if there are none. In a path,
+    ``[]`` marks a repeated field.
     ``about_person``: whether the subject of the call's request is a person.
     """
 
-    subject: types_pb.SubjectKind
+    subject: Subject
     subject_id: str
     author: str
     uses: Use
@@ -114,20 +108,18 @@ def reader(path: str) -> Callable[[Any], list[str]]:
     return lambda body: [part(one) for one in read(body)]
 
 
+_JOB, _PERSON, _REVIEW, _SERIES = Subject.JOB, Subject.PERSON, Subject.REVIEW, Subject.SERIES
+_POLICY, _ROUNDS, _SURGE, _MARKET = Subject.POLICY, Subject.ROUNDS, Subject.SURGE, Subject.MARKET
 # For events about the progress of a job that a courier holds.
 _PROGRESS = Use.ACTIVITY | Use.PLAN
 EVENT_KINDS: dict[str, EventKind] = complete(
     {
         "market_opened": EventKind(_MARKET, "", UNNAMED, Use.MEASURES),
         "market_resumed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
-        "event_skipped": EventKind(_MARKET, "", UNNAMED, Use.POSITIONS),
-        "subject_quarantined": EventKind(
-            _MARKET, "", "operator_id", Use.MEASURES | Use.ACTIVITY | Use.AUDIT, jobs="jobs[].job_id"
-        ),
         "policy_set": EventKind(_POLICY, "policy.name", "operator_id", Use.MEASURES | Use.AUDIT),
         "policy_announced": EventKind(_POLICY, "policy.name", "operator_id", Use.AUDIT),
-        "zones_set": EventKind(_ZONES, "", "operator_id", Use.MEASURES | Use.AUDIT),
-        "pair_blocked": EventKind(_CLIENT, "client_id", "operator_id", Use.AUDIT, about_person=True),
+        "zones_set": EventKind(_MARKET, "", "operator_id", Use.MEASURES | Use.AUDIT),
+        "pair_blocked": EventKind(_PERSON, "client_id", "operator_id", Use.AUDIT, about_person=True),
         "job_quoted": EventKind(_JOB, "job.job_id", "job.client_id", Use.MEASURES | Use.DECISIONS, jobs="job.job_id"),
         "job_placed": EventKind(
             _JOB, "job.job_id", "job.client_id", Use.MEASURES | Use.DECISIONS | Use.AUDIT, jobs="job.job_id"
@@ -173,38 +165,38 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "scheduling_postponed": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
         "proof_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
         "expense_added": EventKind(_JOB, "job_id", "courier_id", Use.DECISIONS, jobs="job_id"),
-        "contact_lost": EventKind(_COURIER, "courier_id", UNNAMED, Use.NONE),
-        "contact_regained": EventKind(_COURIER, "courier_id", UNNAMED, Use.NONE),
+        "contact_lost": EventKind(_PERSON, "courier_id", UNNAMED, Use.NONE),
+        "contact_regained": EventKind(_PERSON, "courier_id", UNNAMED, Use.NONE),
         "progress_flagged": EventKind(_JOB, "flag.job_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM),
         "courier_online": EventKind(
-            _COURIER, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.POSITIONS, about_person=True
+            _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.POSITIONS, about_person=True
         ),
-        "courier_closing": EventKind(_COURIER, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "courier_closing": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
         "courier_offline": EventKind(
-            _COURIER, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.STREAM, about_person=True
+            _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.STREAM, about_person=True
         ),
-        "courier_destination_set": EventKind(_COURIER, "courier_id", "courier_id", Use.NONE, about_person=True),
-        "courier_clock_estimated": EventKind(_COURIER, "courier_id", "courier_id", Use.NONE, about_person=True),
-        "queue_joined": EventKind(_QUEUE_PLACE, "courier_id", "courier_id", Use.MEASURES, about_person=True),
-        "queue_left": EventKind(_QUEUE_PLACE, "courier_id", "courier_id", Use.MEASURES, about_person=True),
-        "nudge_sent": EventKind(_NUDGE, "nudge.courier_id", UNNAMED, Use.MEASURES | Use.STREAM),
-        "nudge_closed": EventKind(_NUDGE, "courier_id", "courier_id", Use.MEASURES, about_person=True),
-        "round_settled": EventKind(_ROUND, "", UNNAMED, Use.MEASURES | Use.POSITIONS),
+        "courier_destination_set": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "courier_clock_estimated": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "queue_joined": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "queue_left": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "nudge_sent": EventKind(_PERSON, "nudge.courier_id", UNNAMED, Use.MEASURES | Use.STREAM),
+        "nudge_closed": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "round_settled": EventKind(_ROUNDS, "", UNNAMED, Use.MEASURES | Use.POSITIONS),
         "surge_updated": EventKind(_SURGE, "", UNNAMED, Use.MEASURES),
         "offer_made": EventKind(
-            _OFFER, "offer.offer_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM, jobs="offer.jobs[].job_id"
+            _JOB, "offer.jobs[].job_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM, jobs="offer.jobs[].job_id"
         ),
         "offer_answered": EventKind(
-            _OFFER, "offer_id", DERIVED, Use.MEASURES | _PROGRESS | Use.STREAM, jobs="job_ids[]"
+            _JOB, "job_ids[]", DERIVED, Use.MEASURES | _PROGRESS | Use.STREAM, jobs="job_ids[]"
         ),
-        "period_settled": EventKind(_PAY_PERIOD, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "period_settled": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
         "job_rated": EventKind(
-            _RATING, "rating.job_id", "rating.rater_id", Use.MEASURES | Use.TABLES | Use.DECISIONS, jobs="rating.job_id"
+            _JOB, "rating.job_id", "rating.rater_id", Use.MEASURES | Use.TABLES | Use.DECISIONS, jobs="rating.job_id"
         ),
         "rating_revised": EventKind(
-            _RATING, "rating.job_id", UNNAMED, Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM
+            _JOB, "rating.job_id", UNNAMED, Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM
         ),
-        "tip_added": EventKind(_RATING, "job.job_id", "job.client_id", Use.MEASURES, jobs="job.job_id"),
+        "tip_added": EventKind(_JOB, "job.job_id", "job.client_id", Use.MEASURES, jobs="job.job_id"),
         "review_opened": EventKind(_REVIEW, "review.review_id", DERIVED, Use.MEASURES | Use.TABLES | Use.AUDIT),
         "review_statement_added": EventKind(_REVIEW, "review_id", "person_id", Use.NONE),
         "review_claimed": EventKind(_REVIEW, "review_id", "reviewer_id", Use.MEASURES | Use.AUDIT),
@@ -219,7 +211,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
             jobs="job.job_id",
         ),
         "standing_changed": EventKind(
-            _STANDING, "change.person_id", "change.decided_by", Use.MEASURES | Use.DECISIONS | Use.AUDIT | Use.STREAM
+            _PERSON, "change.person_id", "change.decided_by", Use.MEASURES | Use.DECISIONS | Use.AUDIT | Use.STREAM
         ),
         "operator_acted": EventKind(
             _MARKET,
@@ -233,8 +225,8 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
-        "courier_admitted": EventKind(_COURIER, "admission.courier_id", UNNAMED, Use.NONE),
-        "documents_expiring": EventKind(_COURIER, "courier_id", UNNAMED, Use.STREAM),
+        "courier_admitted": EventKind(_PERSON, "admission.courier_id", UNNAMED, Use.NONE),
+        "documents_expiring": EventKind(_PERSON, "courier_id", UNNAMED, Use.STREAM),
         "intake_paused": EventKind(_MARKET, "", UNNAMED, Use.NONE),
         "intake_resumed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
         "erasure_postponed": EventKind(_MARKET, "", "person_id", Use.NONE),
@@ -277,6 +269,13 @@ def jobs_of(event: events_pb.Event) -> list[str]:
     body = event.WhichOneof("body")
     read = _JOBS.get(body)
     return [] if read is None else [job_id for job_id in read(getattr(event, body)) if job_id]
+
+
+def subject_id_of(event: events_pb.Event) -> str:
+    """Return the id of an event's subject, or an empty string if it has none."""
+    body = event.WhichOneof("body")
+    path = EVENT_KINDS[body].subject_id
+    return next(iter(reader(path)(getattr(event, body))), "") if path else ""
 
 
 def couriers_of(event: events_pb.Event, jobs: Jobs) -> list[str]:
@@ -327,11 +326,6 @@ def _courier_with_plan(body: events_pb.StopChanged, _jobs: Jobs) -> list[str]:
     return [body.job.courier_id] if body.plan else []
 
 
-def _couriers_of_quarantine(body: events_pb.SubjectQuarantined, _jobs: Jobs) -> list[str]:
-    offline = [body.subject_id] if body.kind == types_pb.SUBJECT_KIND_COURIER else []
-    return [*dict.fromkeys([*(one.courier_id for one in body.jobs), *offline])]
-
-
 _OF_PAST_JOBS = known(
     frozenset({"tip_added", "job_refunded", "lost_job_completed", "review_decided"}),
     BODIES,
@@ -353,7 +347,6 @@ _COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(
         "job_cancelled": _courier_of_job,
         "stop_changed": _courier_with_plan,
         "ready_reported": _courier_who_has_accepted,
-        "subject_quarantined": _couriers_of_quarantine,
     },
     bodies_for(Use.ACTIVITY),
     "couriers whose activity events may change",

@@ -15,8 +15,8 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# Largest gap between two courier numbers, which are rows of arrays in the market and in its measures. Gaps exist only
-# if a repair of the log has skipped the first event of a courier.
+# Largest gap between two courier numbers, which are rows of arrays in the market and in its measures. The limit keeps
+# a damaged event from exhausting the memory.
 MAX_NEW_ROWS = 1 << 20
 
 

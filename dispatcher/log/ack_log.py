@@ -110,12 +110,7 @@ class AckCheck:
         """Remember what an event confirms."""
         if not self.acks:
             return
-        if event.HasField("event_skipped"):
-            # The original event was acknowledged and stored, although a repair has removed its effect.
-            event = event.event_skipped.original
         name = event.WhichOneof("body")
-        if name is None:
-            return
         body = getattr(event, name)
         match body:
             case events_pb.MarketOpened() | events_pb.MarketResumed():

@@ -13,7 +13,6 @@ from dispatcher.core.messages import name_or_number
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
 
 OPERATOR, REVIEWER = "operator", "reviewer"
 
@@ -57,11 +56,6 @@ def _policy_set(event: events_pb.Event, body: events_pb.PolicySet) -> Iterator[A
 def _zones_set(event: events_pb.Event, body: events_pb.ZonesSet) -> Iterator[Act]:
     if event.HasField("request"):
         yield Act(body.operator_id, OPERATOR, "set the zones", f"{len(body.geojson)} bytes of GeoJSON")
-
-
-def _subject_quarantined(_event: events_pb.Event, body: events_pb.SubjectQuarantined) -> Iterator[Act]:
-    kind = name_or_number(types_pb.SubjectKind, body.kind)
-    yield Act(body.operator_id, OPERATOR, f"quarantined: {body.reason}", f"{kind} {body.subject_id}".strip())
 
 
 def _pair_blocked(_event: events_pb.Event, body: events_pb.PairBlocked) -> Iterator[Act]:
@@ -130,7 +124,6 @@ _ACTS: dict[str, Callable[[events_pb.Event, Any], Iterator[Act]]] = complete(
         "policy_announced": _policy_announced,
         "policy_set": _policy_set,
         "zones_set": _zones_set,
-        "subject_quarantined": _subject_quarantined,
         "pair_blocked": _pair_blocked,
         "review_opened": _review_opened,
         "review_claimed": _review_claimed,

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
-from dispatcher.log.files import LogFileError, last_event, open_log, read_log_part, skipped_in, write_event
+from dispatcher.log.files import LogFileError, last_event, open_log, read_log_part, write_event
 from gig.v1 import events_pb2 as events_pb
 
 _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<last>[0-9]{12})\.log\.gz")
@@ -134,11 +134,10 @@ async def write_part(
 
 def events_of(parts: list[Part]) -> Iterator[events_pb.Event]:
     """Yield all events of a backup. Raise BackupError for a damaged file, or one that does not match its name."""
-    skipped = skipped_in(part.path for part in parts)
     for part in parts:
         sequence = part.first - 1
         try:
-            for event in read_log_part(part.path, sequence, skipped):
+            for event in read_log_part(part.path, sequence):
                 sequence = event.sequence
                 yield event
         except LogFileError as error:

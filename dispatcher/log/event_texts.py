@@ -6,10 +6,9 @@ from typing import Any
 
 from google.protobuf import json_format
 
-from dispatcher.core.events import EVENT_KINDS, jobs_of
+from dispatcher.core.events import EVENT_KINDS, jobs_of, subject_id_of
 from dispatcher.core.times import with_valid_times
 from dispatcher.log.privacy.pseudonyms import REMOVED, SECRETS
-from dispatcher.market.engine.quarantine import subject_of
 from gig.v1 import events_pb2 as events_pb
 
 
@@ -20,9 +19,8 @@ def line_of(event: events_pb.Event) -> str:
     about = [f"job {job_id}" for job_id in jobs_of(event)]
     if courier_id := getattr(getattr(body, "offer", body), "courier_id", ""):
         about.append(f"courier {courier_id}")
-    if not about and EVENT_KINDS[kind].subject_id:
-        subject = subject_of(event)
-        about.append(f"{subject.kind_name.replace('_', ' ')} {subject.id}")
+    if not about and (subject_id := subject_id_of(event)):
+        about.append(f"{EVENT_KINDS[kind].subject} {subject_id}")
     return f"{event.sequence} {event.time.ToJsonString()} {kind} {', '.join(about)}".rstrip()
 
 

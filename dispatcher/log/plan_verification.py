@@ -117,11 +117,6 @@ class PlanChecker:
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() | events_pb.JobExpired():
                 self._free(body.job_id)
                 self.jobs.pop(body.job_id, None)
-            case events_pb.SubjectQuarantined():
-                for one in body.jobs:
-                    self._free(one.job_id)
-            case events_pb.EventSkipped():
-                self.jobs.clear()  # the event may have changed any of them
 
     def _free(self, job_id: str) -> None:
         self.held_by.pop(job_id, None)

@@ -151,20 +151,6 @@ class LogReader:
             raise DamagedLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {violation}")
         return event
 
-    async def read_rows(self, after: int = 0) -> AsyncIterator[tuple[int, bytes | None]]:
-        """Yield the sequence and the unparsed bytes of each event. The bytes are None if the row is missing."""
-        while True:
-            rows = await self.database.fetch(query("read"), self.market_id, after, READ_BATCH)
-            for row in rows:
-                for missing in range(after + 1, row["sequence"]):
-                    yield missing, None
-                after = row["sequence"]
-                yield after, row["body"]
-            if len(rows) < READ_BATCH:
-                break
-        for missing in range(after + 1, await self.length() + 1):
-            yield missing, None
-
     async def event(self, sequence: int) -> events_pb.Event:
         """Return the event with this sequence. Raise NotFound."""
         body = await self.database.fetchval(query("event"), self.market_id, sequence)
@@ -252,18 +238,10 @@ class LogStore(LogReader):
         """Let the market be served."""
         self.epoch = await self.pool.fetchval(query("set_epoch"), self.market_id, self.epoch, 1)
 
-    async def append(
-        self, events: Sequence[events_pb.Event], connection: asyncpg.pool.PoolConnectionProxy | None = None
-    ) -> None:
-        """Append events durably; with a ``connection``, as part of its transaction.
-
-        Raises StaleWriter if another process has acquired the market, and LogRewound.
-        """
-        if connection is not None:
+    async def append(self, events: Sequence[events_pb.Event]) -> None:
+        """Append events durably. Raises StaleWriter if another process has acquired the market, and LogRewound."""
+        async with self.pool.acquire() as connection, replicated(connection):
             await self._insert(events, connection)
-            return
-        async with self.pool.acquire() as own, replicated(own):
-            await self._insert(events, own)
         self.known.note(self.epoch, self.last_sequence)
 
     async def _insert(self, events: Sequence[events_pb.Event], connection: Connection) -> None:

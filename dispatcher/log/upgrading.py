@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import logging
 
-from google.protobuf.message import DecodeError
-
 from dispatcher.core.errors import StaleWriter
 from dispatcher.log.conversion import convert
 from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
@@ -35,8 +33,8 @@ async def upgrade_log(store: LogStore) -> bool:
     """Convert the log in one transaction, unless that is done. Return whether it was converted now.
 
     The caller must hold the market's lock and have acquired ``store``. Snapshots are dropped, and so are the tables if
-    an event has changed: loading the market computes them again. Raises StaleWriter, and changes nothing, if another
-    process acquires the market meanwhile.
+    an event has changed: loading the market computes them again. Changes nothing if it raises: DamagedLog for an event
+    that cannot be read, or StaleWriter if another process acquires the market meanwhile.
     """
     market_id = store.market_id
     if not await store.pool.fetchval(query("needs_upgrade"), market_id):
@@ -61,10 +59,7 @@ async def _convert_events(connection: Connection, market_id: str) -> int:
     while rows := await connection.fetch(query("read"), market_id, after, READ_BATCH):
         converted = []
         for after, body in rows:
-            try:
-                event = events_pb.Event.FromString(body)
-            except DecodeError:
-                continue  # loading the market reports it
+            event = LogReader.event_of(market_id, after, body)
             converted.append((after, event.SerializeToString(), convert(event)))
         changed += await write_changed(connection, "event", market_id, converted)
         read += len(rows)

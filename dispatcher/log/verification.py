@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from google.protobuf.message import Message
-
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
 from dispatcher.core.times import STEPS
@@ -21,7 +19,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
 
 SET_BY_HUMANS = (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
 ACCEPTED, TAKEN = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_TAKEN
@@ -46,9 +43,6 @@ _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = known(
     BODIES,
     "transitions of a job by event",
 )
-
-# Fields with ids that this checker follows.
-_ID_FIELDS = frozenset({"job_id", "job_ids", "courier_id", "offer_id", "subject_id", "person_id"})
 
 # Limit of listed violations. All violations are counted.
 MAX_LISTED = 20
@@ -91,22 +85,13 @@ class LogChecker:
     rated: set[tuple[str, int]] = field(default_factory=set)
     sequence: int = 0
     time: tuple[int, int] = (0, 0)
-    # Jobs, couriers and offers of skipped events. Later events about them are not checked until their quarantine.
-    unchecked: set[str] = field(default_factory=set)
-    # Whether a skipped event may have changed any job, courier or offer. No later event is checked until its
-    # quarantine.
-    all_unchecked: bool = False
     plans: PlanChecker = field(default_factory=PlanChecker)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
         """Yield a sentence for each invariant that the event breaks."""
         name = event.WhichOneof("body")
         body = getattr(event, name)
-        found = [*self._check_job(name, body), *self._check_people(body)]
-        if found and (self.all_unchecked or not self.unchecked.isdisjoint(_ids_in(body))):
-            self.unchecked |= _ids_in(body)
-            found.clear()
-        for violation in (*self._check_order(event), *found):
+        for violation in (*self._check_order(event), *self._check_job(name, body), *self._check_people(body)):
             yield f"event {event.sequence} ({name}): {violation}"
         yield from self.plans.check(event)
         postings = getattr(body, "postings", None)
@@ -177,12 +162,6 @@ class LogChecker:
 
     def _check_people(self, body: object) -> Iterator[str]:
         match body:
-            case events_pb.EventSkipped():
-                self.unchecked |= _ids_in(body)
-                # An unreadable event may have changed anything, and a policy may have raised the limit of jobs.
-                self.all_unchecked |= body.original.WhichOneof("body") in (None, "policy_set")
-            case events_pb.SubjectQuarantined():
-                self._quarantine(body)
             case events_pb.PolicySet():
                 sharing = body.policy.matching.sharing
                 limit = sharing.jobs_per_courier if sharing.under_way else sharing.jobs_per_offer
@@ -234,30 +213,6 @@ class LogChecker:
             case _:
                 return
 
-    def _quarantine(self, body: events_pb.SubjectQuarantined) -> None:
-        for one in body.jobs:
-            self.reserved_by.pop(one.job_id, None)
-            self.jobs[one.job_id] = "ended" if one.ended else "waiting"
-            for courier_id in (self.courier_of.pop(one.job_id, ""), one.courier_id):
-                self.jobs_of.get(courier_id, set()).discard(one.job_id)
-            for offer_id in (one.offer_id, *(other.offer_id for other in one.other_offers)):
-                self._withdraw_offer(offer_id)
-            self.offers_of.pop(one.job_id, None)
-        if body.kind == types_pb.SUBJECT_KIND_OFFER:
-            self._withdraw_offer(body.subject_id)
-        if body.kind == types_pb.SUBJECT_KIND_COURIER:
-            self.jobs_of.pop(body.subject_id, None)
-            self._withdraw_offer(self.offer_of.get(body.subject_id, ""))
-        self.unchecked.clear()
-        self.all_unchecked = False
-
-    def _withdraw_offer(self, offer_id: str) -> None:
-        jobs, courier_id = self.open_offers.pop(offer_id, ((), ""))
-        if courier_id:
-            self.offer_of.pop(courier_id, None)
-        for job_id in jobs:
-            self._other_offers(job_id, offer_id)
-
     def _check_offer(self, offer: offer_pb.Offer) -> Iterator[str]:
         jobs = tuple(offered.job_id for offered in offer.jobs)
         if offer.courier_id not in self.jobs_of or offer.courier_id in self.offer_of:
@@ -274,18 +229,6 @@ class LogChecker:
         if body.outcome == ACCEPTED:
             self.jobs_of.setdefault(body.courier_id, set()).update(body.job_ids)
             self.courier_of.update(dict.fromkeys(body.job_ids, body.courier_id))
-
-
-def _ids_in(body: Message) -> set[str]:
-    """Return the ids of jobs, couriers and offers in an event, at any depth, except in the reason of an offer."""
-    found: set[str] = set()
-    for field_, value in body.ListFields():
-        if field_.name in _ID_FIELDS:
-            found.update(value if field_.is_repeated else (value,))
-        elif field_.message_type is not None and field_.name != "reason":
-            for part in value if field_.is_repeated else (value,):
-                found |= _ids_in(part)
-    return found
 
 
 def violations(events: Iterable[events_pb.Event]) -> list[str]:

@@ -55,9 +55,6 @@ class LedgerCheck:
     # By job: what its client has paid, less refunds.
     _charged: dict[str, int] = field(default_factory=dict)
     _settled: set[str] = field(default_factory=set)
-    # Jobs of skipped events: their amounts are incomplete and cannot be compared.
-    _unchecked: set[str] = field(default_factory=set)
-    _has_skipped: bool = False
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
         """Yield a sentence for each amount of the event that is wrong."""
@@ -77,12 +74,6 @@ class LedgerCheck:
     def _record_prices(self, body: object) -> None:
         """Keep the fares that were quoted and the pay that was offered."""
         match body:
-            case events_pb.EventSkipped():
-                self._has_skipped = True
-                kind = body.original.WhichOneof("body")
-                # An event that cannot be read may have changed the amounts of any unfinished job.
-                unfinished = self._fares.keys() | self._pays.keys()
-                self._unchecked |= unfinished if kind is None else _jobs_of(getattr(body.original, kind))
             case events_pb.PolicySet():
                 self.currency = body.policy.currency_code
             case events_pb.JobQuoted() | events_pb.JobPlaced():
@@ -93,11 +84,8 @@ class LedgerCheck:
             case events_pb.StopChanged():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
                 self._pays[body.job.job_id] = body.job.pay.total.minor_units
-            case events_pb.JobReleased() | events_pb.QuarantinedJob() if body.job_id in self._fares:
+            case events_pb.JobReleased() if body.job_id in self._fares:
                 self._fares[body.job_id] -= body.way_fare_minor_units
-            case events_pb.SubjectQuarantined():
-                for job in body.jobs:
-                    self._record_prices(job)
             case events_pb.JobPickedUp() | events_pb.StopReported() | events_pb.JobCompleted() | events_pb.JobFailed():
                 self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
                 self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units
@@ -112,7 +100,7 @@ class LedgerCheck:
         returned = sum(leg.minor_units for leg in legs if leg.line == REFUND)
         self.refunded += returned
         self._charged[job_id] = self._charged.get(job_id, 0) - sum(leg.minor_units for leg in legs)
-        if returned and self._charged[job_id] < 0 and job_id not in self._unchecked:
+        if returned and self._charged[job_id] < 0:
             yield f"the refunds of job {job_id} exceed what its client has paid by {-self._charged[job_id]}"
 
     def _check_settlements(self, postings: types_pb.Postings, is_of_month: bool) -> Iterator[str]:
@@ -120,8 +108,8 @@ class LedgerCheck:
             if not one.holder_id or one.line not in (SETTLEMENT, WRITE_OFF):
                 continue
             before = self.balances.get(one.holder_id, types_pb.AccountBalance()).balance.minor_units
-            # Balances lack the amounts of skipped events, and other months can offset the one that is settled.
-            if not min(before, 0) <= -one.minor_units <= max(before, 0) and not (self._has_skipped or is_of_month):
+            # Other months can offset the one that is settled.
+            if not min(before, 0) <= -one.minor_units <= max(before, 0) and not is_of_month:
                 yield f"the settlement of {one.minor_units} does not fit the balance {before} of {one.holder_id}"
             if one.line == SETTLEMENT and not one.rule:
                 yield f"the settlement of {one.holder_id} has no reference"
@@ -136,7 +124,7 @@ class LedgerCheck:
             if leg.held and leg.account == COURIER:
                 key = leg.holder_id, paid_for(body)[0]
                 self.held[key] -= leg.minor_units
-                if self.held[key] < 0 and key[1] not in self._unchecked:
+                if self.held[key] < 0:
                     yield f"courier {leg.holder_id} gets {-self.held[key]} more than was held"
 
     def _check_legs(self, postings: types_pb.Postings) -> Iterator[str]:
@@ -161,8 +149,6 @@ class LedgerCheck:
                     yield f"the posting of {leg.minor_units} to {account} {leg.holder_id} does not show its arithmetic"
 
     def _check_job(self, name: str, body: object) -> Iterator[str]:
-        if self._unchecked and not self._unchecked.isdisjoint(_jobs_of(body)):
-            return
         if name in _SETTLING:
             job_id = str(getattr(body, "job_id", ""))
             if job_id in self._settled:
@@ -182,18 +168,6 @@ class LedgerCheck:
             spent = body.expense.minor_units
             yield from _check_amount(f"the client of job {body.job_id} refunds", -_total(body.postings, CLIENT), spent)
             yield from _check_amount(f"the courier of job {body.job_id} gets", _total(body.postings, COURIER), spent)
-
-
-def _jobs_of(body: object) -> set[str]:
-    """Return the ids of the jobs whose amounts an event changes."""
-    match body:
-        case events_pb.JobQuoted() | events_pb.JobPlaced() | events_pb.StopChanged() | events_pb.TipAdded():
-            return {body.job.job_id}
-        case events_pb.OfferMade():
-            return {offered.job_id for offered in body.offer.jobs}
-        case events_pb.OfferAnswered():
-            return set(body.job_ids)
-    return {str(getattr(body, "job_id", ""))} - {""}
 
 
 def _total(postings: types_pb.Postings, account: types_pb.Account) -> int:

@@ -11,7 +11,7 @@ import asyncpg
 
 from dispatcher.core.errors import DispatchError
 from dispatcher.log.ack_log import Ack
-from dispatcher.log.files import read_log
+from dispatcher.log.files import read_log, replay_error
 from dispatcher.log.store import LogReader, LogStore, markets, open_pool
 from dispatcher.log.upgrading import in_present_form
 from dispatcher.log.verification import LogVerifier, verify_log
@@ -20,7 +20,6 @@ from gig.v1 import events_pb2 as events_pb
 from services.cli.output import progress
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
 from services.runtime.settings import Settings
-from services.worker.recovery.repair import replay_error
 
 CONNECT_LIMIT_S = 10.0
 

@@ -20,18 +20,16 @@ from nats.aio.msg import Msg
 from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from nats.js.errors import NotFoundError
 
-from dispatcher.core.events import EVENT_KINDS, jobs_of
+from dispatcher.core.events import EVENT_KINDS, Subject, jobs_of, subject_id_of
 from dispatcher.core.ids import SECRET_BYTES, SEPARATOR, keyed_hash
 from dispatcher.core.messages import contained
 from dispatcher.explain.privacy import BLOCK_DIGITS
 from dispatcher.log.event_texts import content_of
-from dispatcher.log.privacy.old_positions import coarse, remove_moves, rewrite_places
+from dispatcher.log.privacy.old_positions import coarse, rewrite_places
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
-from dispatcher.market.engine.quarantine import subject_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
 from services.feed import streams
 from services.feed.streams import ConsumerLost, FeedError, arriving, event_subject, market_of
 
@@ -50,20 +48,8 @@ WITHOUT_CONTENT = "Gig-Without-Content"
 # Bytes that the headers need beside the body.
 HEADER_BYTES = 4096
 
-# Subjects whose id is that of a job.
-_JOB_SUBJECTS = (types_pb.SUBJECT_KIND_JOB, types_pb.SUBJECT_KIND_RATING)
-# Names of the other subjects that have an id, and of those that a market has once.
-_WITH_ID = {
-    types_pb.SUBJECT_KIND_COURIER: "person",
-    types_pb.SUBJECT_KIND_QUEUE_PLACE: "person",
-    types_pb.SUBJECT_KIND_NUDGE: "person",
-    types_pb.SUBJECT_KIND_PAY_PERIOD: "person",
-    types_pb.SUBJECT_KIND_STANDING: "person",
-    types_pb.SUBJECT_KIND_CLIENT: "person",
-    types_pb.SUBJECT_KIND_REVIEW: "review",
-    types_pb.SUBJECT_KIND_SERIES: "series",
-}
-_WITHOUT_ID = {types_pb.SUBJECT_KIND_ROUND: "rounds", types_pb.SUBJECT_KIND_SURGE: "surge"}
+# Subjects besides jobs of which a market has many.
+_WITH_ID = (Subject.PERSON, Subject.REVIEW, Subject.SERIES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,10 +118,12 @@ def subjects_of(subject: str, headers: Mapping[str, str], body: bytes) -> tuple[
     market_id, kind = market_of(subject), EVENT_KINDS.get(subject.rpartition(".")[2])
     if JOBS in headers:
         names = [f"job {job_id}" for job_id in headers[JOBS].split(SEPARATOR)]
-    elif kind is not None and kind.subject in _WITH_ID:
-        names = [f"{_WITH_ID[kind.subject]} {subject_of(event_of(headers, body)).id}"]
+    elif kind is None or kind.subject is Subject.POLICY:
+        names = [Subject.MARKET]
+    elif kind.subject in _WITH_ID:
+        names = [f"{kind.subject} {subject_id_of(event_of(headers, body))}"]
     else:
-        names = [_WITHOUT_ID.get(kind.subject, "market") if kind else "market"]
+        names = [kind.subject]
     return tuple(f"{market_id}: {name}" for name in names)
 
 
@@ -157,8 +145,7 @@ def _jobs(event: events_pb.Event) -> list[str]:
     """Return the jobs that an event is about, each once."""
     if jobs := jobs_of(event):
         return [*dict.fromkeys(jobs)]
-    subject = subject_of(event)
-    return [subject.id] if subject.kind in _JOB_SUBJECTS else []
+    return [subject_id_of(event)] if EVENT_KINDS[event.WhichOneof("body")].subject is Subject.JOB else []
 
 
 # --- Redaction
@@ -197,14 +184,13 @@ class FeedRedaction:
     def _redact_coordinates(self, event: events_pb.Event) -> None:
         """Remove requests, and redact coordinates that are not in a ``Position``."""
         event.ClearField("request")
-        if event.HasField("event_skipped"):
-            self._redact_coordinates(event.event_skipped.original)
-        elif event.HasField("courier_online"):
+        if event.HasField("courier_online"):
             online = event.courier_online
             exact = np.array([online.latitude_e7, online.longitude_e7], np.int64)
             online.latitude_e7, online.longitude_e7 = coarse(self.decimals)(exact).tolist()
-        else:
-            remove_moves(event)
+        elif event.HasField("round_settled"):
+            for name in ("number_deltas", "latitude_e7_deltas", "longitude_e7_deltas", "in_ms"):
+                event.round_settled.ClearField(f"moved_{name}")
 
 
 # --- Reading

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.complete import complete
 from dispatcher.core.messages import descriptor_of, fields_below
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import types_pb2 as types_pb
 
 # Fields of the contract that name people. Only these are renamed.
 NAMES_PEOPLE = frozenset(
@@ -79,34 +78,6 @@ NAMES_NO_ONE = complete(
     },
     "text fields that name nobody, for the erasure of people",
     without=NAMES_PEOPLE | HOLDS_WORDS,
-)
-
-# Subjects of a quarantine whose id is that of a person.
-KINDS_OF_PEOPLE = complete(
-    frozenset(
-        {
-            types_pb.SUBJECT_KIND_COURIER,
-            types_pb.SUBJECT_KIND_CLIENT,
-            types_pb.SUBJECT_KIND_STANDING,
-            types_pb.SUBJECT_KIND_QUEUE_PLACE,
-            types_pb.SUBJECT_KIND_PAY_PERIOD,
-            types_pb.SUBJECT_KIND_NUDGE,
-        }
-    ),
-    numbers_of(types_pb.SubjectKind),
-    "subjects of a quarantine that are people",
-    without={
-        types_pb.SUBJECT_KIND_JOB,
-        types_pb.SUBJECT_KIND_OFFER,
-        types_pb.SUBJECT_KIND_ROUND,
-        types_pb.SUBJECT_KIND_RATING,
-        types_pb.SUBJECT_KIND_REVIEW,
-        types_pb.SUBJECT_KIND_POLICY,
-        types_pb.SUBJECT_KIND_SURGE,
-        types_pb.SUBJECT_KIND_ZONES,
-        types_pb.SUBJECT_KIND_MARKET,
-        types_pb.SUBJECT_KIND_SERIES,
-    },
 )
 
 

@@ -13,7 +13,7 @@ from dispatcher.core.complete import complete
 from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, reader
 from dispatcher.core.ids import SEPARATOR, erased_call_key
 from dispatcher.core.messages import descriptor_of, fields_below, parts
-from dispatcher.core.redaction.people import KINDS_OF_PEOPLE, NAMES_PEOPLE, Erased
+from dispatcher.core.redaction.people import NAMES_PEOPLE, Erased
 from dispatcher.core.redaction.texts import remove_texts
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -112,7 +112,7 @@ def redacted(record: Record, erased: Erased) -> Record:
         if not isinstance(part, events_pb.Request):
             redacted(part, erased)
     for field, value in record.ListFields():
-        if field.name not in NAMES_PEOPLE or is_not_person(record, field.name):
+        if field.name not in NAMES_PEOPLE:
             continue
         if field.is_repeated:
             value[:] = sorted(map(erased.renamed, value)) if field.name == "party_ids" else map(erased.renamed, value)
@@ -128,7 +128,7 @@ def people_in(record: Message) -> Iterator[str]:
             if _may_name_people(field.message_type):
                 for part in value if field.is_repeated else (value,):
                     yield from people_in(part)
-        elif field.name in NAMES_PEOPLE and not is_not_person(record, field.name):
+        elif field.name in NAMES_PEOPLE:
             yield from value if field.is_repeated else value.split(SEPARATOR)
 
 
@@ -138,15 +138,6 @@ def _may_name_people(descriptor: Descriptor) -> bool:
     if descriptor.full_name == descriptor_of(events_pb.Request).full_name:
         return False
     return any(field.name in NAMES_PEOPLE for field in fields_below(descriptor))
-
-
-def is_not_person(record: Message, field: str) -> bool:
-    """Return whether a field has the id of a quarantined subject that is not a person."""
-    return (
-        field == "subject_id"
-        and isinstance(record, events_pb.EventSkipped | events_pb.SubjectQuarantined)
-        and record.kind not in KINDS_OF_PEOPLE
-    )
 
 
 def _is_opening(event: events_pb.Event) -> bool:

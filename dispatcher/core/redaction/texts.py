@@ -169,7 +169,7 @@ complete(
         # Reasons that operators and reviewers give for decisions about others stay with the decision.
         *("EmergencyCap.reason", "IntakePause.reason", "PairBlocked.reason", "RatingRevised.reason", "Review.answer"),
         *("Intervention.reason", "Intervention.notice", "Intervention.evidence"),
-        *("ReviewOpinion.reason", "StandingChange.reason", "SubjectQuarantined.reason"),
+        *("ReviewOpinion.reason", "StandingChange.reason"),
     },
 )
 

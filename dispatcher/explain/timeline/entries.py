@@ -140,7 +140,6 @@ SENTENCES: dict[str, Describe] = known(
         "profile_set": people.profile_set,
         "person_invited": people.invited,
         "signed_out": people.signed_out,
-        "subject_quarantined": people.quarantined,
         "operator_acted": _intervened,
     },
     BODIES,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core.formatting import choice_text
 from dispatcher.core.ids import deciders
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import joined, why_excluded
@@ -95,14 +94,6 @@ def signed_out(body: pb.SignedOut, words: Narrator) -> str:
     where = words.gettext("everywhere") if body.everywhere else words.gettext("on one device")
     message = N_("{operator} signed out {person} {where}.") if body.operator_id else N_("{person} signed out {where}.")
     return words.gettext(message, operator=body.operator_id, person=body.person_id, where=where)
-
-
-def quarantined(body: pb.SubjectQuarantined, words: Narrator) -> str:
-    kind = choice_text(types_pb.SubjectKind, body.kind)  # as in the output of the repair, which is English
-    sentence = words.gettext(
-        "{operator} repaired the log, which left out a {kind}.", operator=body.operator_id, kind=kind
-    )
-    return joined(sentence, because(body.reason, words))
 
 
 # --- Shifts

@@ -9,7 +9,6 @@ from typing import Any
 
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, bodies_with, jobs_of
-from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -48,11 +47,6 @@ def _courier_of_rating(rating: rating_pb.Rating) -> str:
     return rating.rated_id if rating.rater == job_pb.ACTOR_CLIENT else rating.rater_id
 
 
-def _people_of_quarantine(body: events_pb.SubjectQuarantined) -> list[str]:
-    subject = [body.subject_id] if body.kind in KINDS_OF_PEOPLE else []
-    return [*dict.fromkeys([*subject, *(job.courier_id for job in body.jobs)])]
-
-
 # Events about a job that do not change it. jobs_of returns the jobs of all others.
 _JOBS: dict[str, _Ids] = known(
     {
@@ -87,7 +81,6 @@ _OTHERS: dict[str, _Ids] = known(
         "person_invited": lambda body: (body.invitation.person_id,),
         "profile_set": lambda body: (body.profile.person_id,),
         "signed_out": lambda body: (body.person_id,),
-        "subject_quarantined": _people_of_quarantine,
     },
     BODIES,
     "people whose history contains an event",
@@ -168,7 +161,6 @@ _TEXTS: dict[str, Callable[[Any], Iterable[str]]] = known(
         "courier_closing": _reason,
         "pair_blocked": _reason,
         "rating_revised": _reason,
-        "subject_quarantined": _reason,
         "job_rated": lambda body: (body.rating.comment,),
         "standing_changed": lambda body: (body.change.reason,),
         "review_opened": lambda body: (body.review.statement,),

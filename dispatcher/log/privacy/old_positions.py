@@ -146,7 +146,7 @@ class PositionRewriter:
 
     def _end_shift(self, event: events_pb.Event) -> int | None:
         """If a shift ends, forget the courier's error, and return the courier's number."""
-        number = self.numbers.get(_courier_who_left(event))
+        number = self.numbers.get(event.courier_offline.courier_id)
         if number is not None:
             self._errors.pop(number, None)
         return number
@@ -184,9 +184,6 @@ class PositionRewriter:
         true = np.array([[body.latitude_e7], [body.longitude_e7]], np.int64)
         self._write_positions(event, np.array([body.courier_number]), true)
         body.latitude_e7, body.longitude_e7 = self.positions.e7[:, body.courier_number].tolist()
-
-    def _rewrite_skipped(self, event: events_pb.Event) -> None:
-        remove_moves(event.event_skipped.original)
 
     def _write_positions(self, event: events_pb.Event, numbers: Ints, true: Ints) -> None:
         self.positions.e7[:, numbers] = self.rounding(true)
@@ -233,27 +230,9 @@ def rewrite_places(record: Message, rounding: Rounding) -> None:
         rewrite_places(part, rounding)
 
 
-def _courier_who_left(event: events_pb.Event) -> str:
-    """Return the id of the courier whose shift ends with the event, or an empty string."""
-    if event.HasField("courier_offline"):
-        return event.courier_offline.courier_id
-    quarantined = event.subject_quarantined
-    return quarantined.subject_id if quarantined.kind == types_pb.SUBJECT_KIND_COURIER else ""
-
-
 def _add_to_position(body: events_pb.RoundSettled, place: int, error: Ints) -> None:
     body.moved_latitude_e7_deltas[place] += int(error[0])
     body.moved_longitude_e7_deltas[place] += int(error[1])
-
-
-def remove_moves(skipped: events_pb.Event) -> None:
-    """Remove coordinates that are not in a ``Position``. A replay never needs those of a skipped event."""
-    if skipped.HasField("round_settled"):
-        for name in ("number_deltas", "latitude_e7_deltas", "longitude_e7_deltas", "in_ms"):
-            skipped.round_settled.ClearField(f"moved_{name}")
-    if skipped.HasField("courier_online"):
-        skipped.courier_online.ClearField("latitude_e7")
-        skipped.courier_online.ClearField("longitude_e7")
 
 
 def _has_coordinates(body: str) -> bool:
@@ -271,10 +250,8 @@ _REWRITE: dict[str, Callable[[PositionRewriter, events_pb.Event], None]] = compl
     {
         "round_settled": PositionRewriter._rewrite_round,
         "courier_online": PositionRewriter._rewrite_online,
-        "event_skipped": PositionRewriter._rewrite_skipped,
     },
     bodies_for(Use.POSITIONS),
     "functions that rewrite the positions of events when they get old",
 )
-# A skipped event can contain any kind of event.
 complete(bodies_for(Use.POSITIONS), filter(_has_coordinates, BODIES), "kinds of events with coordinates of their own")

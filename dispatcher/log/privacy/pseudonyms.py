@@ -14,7 +14,6 @@ from google.protobuf.message import Message
 from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import parts
 from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE
-from dispatcher.core.redaction.records import is_not_person
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -61,8 +60,6 @@ class Pseudonyms:
         for field, value in record.ListFields():
             if field.name in SECRETS:
                 record.ClearField(field.name)
-            elif is_not_person(record, field.name):
-                continue
             elif field.name in NAMES_PEOPLE and field.is_repeated:
                 value[:] = [self.pseudonym(person_id) for person_id in value]
             elif field.name in NAMES_PEOPLE:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from dispatcher.core.times import micros, occurred_us
-from dispatcher.market.shared.updates import add_earnings, end_silence, open_period, refresh_courier, release
+from dispatcher.market.shared.updates import add_earnings, end_silence, open_period, refresh_courier
 from dispatcher.market.state.couriers import Clock
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.zone_queue import ZoneQueue
 from geo.positions.cells import cell_at
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 
@@ -35,7 +34,6 @@ def courier_online(state: MarketState, event: Event) -> None:
     if before is not None and before.HasField("clock_offset"):
         courier.clock_offset.CopyFrom(before.clock_offset)
     state.couriers[body.courier_id] = courier
-    release(state, types_pb.SUBJECT_KIND_COURIER, body.courier_id)
     state.courier_index[body.courier_id] = body.courier_number
     state.columns.enter(body.courier_number, courier)
     seen_us = micros(body.position_time) or state.time_us

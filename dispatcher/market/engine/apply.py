@@ -11,7 +11,6 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, event_micros, micros, span
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
-from dispatcher.market.engine import quarantine
 from dispatcher.market.jobs import apply as jobs
 from dispatcher.market.operations import apply as operations
 from dispatcher.market.people import apply as people
@@ -55,7 +54,7 @@ def apply(state: MarketState, event: Event) -> None:
 
 
 def _drop_old_records(state: MarketState) -> None:
-    """Drop old quarantines and interrupted jobs, and other records older than the policy's ``jobs.memory``.
+    """Drop old interrupted jobs, and other records older than the policy's ``jobs.memory``.
 
     Set ``state.forget_us``, before which no other record can be old enough.
     """
@@ -72,8 +71,6 @@ def _drop_old_records(state: MarketState) -> None:
             _drop_before(learned.groups, lambda group: group.time_us, state.time_us - kept_us, state.time_us) + kept_us
             for learned in state.learned_times.values()
         ),
-        _drop_before(state.quarantined, quarantine.time_of, state.time_us - quarantine.LISTED_US, state.time_us)
-        + quarantine.LISTED_US,
         _drop_before(state.interrupted, lambda job: micros(job.time), state.time_us - INTERRUPTED_US, state.time_us)
         + INTERRUPTED_US,
         (state.ended[0][0] if state.ended else state.time_us) + memory_us,
@@ -99,8 +96,6 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
     {
         "market_opened": operations.market_opened,
         "market_resumed": operations.market_resumed,
-        "event_skipped": quarantine.event_skipped,
-        "subject_quarantined": quarantine.subject_quarantined,
         "policy_set": operations.policy_set,
         "zones_set": operations.zones_set,
         "job_quoted": jobs.job_quoted,

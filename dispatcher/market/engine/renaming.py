@@ -14,7 +14,6 @@ from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, bodies_with, jobs_of
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
-from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
 from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 from ratings.book import RatingBook
@@ -151,7 +150,6 @@ def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
         redacted(adjustment, erased)
     if state.announced is not None:
         redacted(state.announced, erased)
-    _rename_quarantined(state, erased)
     state.due.rename(erased.person_id, erased.pseudonym)
 
 
@@ -183,15 +181,6 @@ def _rewrite_requests(state: MarketState, touched: Touched) -> None:
         else:
             request = events_pb.Request.FromString(rewritten.body)
             state.requests[request.call_key] = record._replace(request=request)
-
-
-def _rename_quarantined(state: MarketState, erased: Erased) -> None:
-    for subject in state.quarantined.values():
-        redacted(subject, erased)
-    state.quarantined = {
-        (kind, erased.renamed(name) if kind in KINDS_OF_PEOPLE else name): subject
-        for (kind, name), subject in state.quarantined.items()
-    }
 
 
 def _rename_courier(state: MarketState, erased: Erased) -> None:

@@ -43,7 +43,6 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         announced=state.announced,
         zones_geojson=state.zones_geojson,
         zones_sequence=state.zones_sequence,
-        quarantined=state.quarantined.values(),
         roads_digest=state.roads_digest,
         time_zone_rules=state.time_zone_rules,
         pauses=state.pauses.values(),
@@ -202,7 +201,6 @@ def restore(saved: pb.MarketSnapshot) -> MarketState:
         profiles={profile.person_id: profile for profile in saved.profiles},
         last_job_number=saved.last_job_number,
         series=SeriesBook.of_records(saved.series),
-        quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
         departed={row.courier_number: row.cell for row in saved.departed},
     )
     state.renew_travel()

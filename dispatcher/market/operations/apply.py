@@ -7,7 +7,7 @@ from dispatcher.core.times import DAY_US, micros, span
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.series.apply import push_series
 from dispatcher.market.shared.reservations import reschedule
-from dispatcher.market.shared.updates import keep_from_courier, push_period, release, update_plan_columns
+from dispatcher.market.shared.updates import keep_from_courier, push_period, update_plan_columns
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import job_rows, update_zone_columns
@@ -20,7 +20,6 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as pb
-from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
@@ -37,8 +36,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
     about = body.intervention
     if about.kind in _TAKE_A_JOB and about.courier_id in state.couriers:
         for job_id in about.job_ids:
-            if job_id in state.jobs:  # a repair of the log may have skipped the job
-                keep_from_courier(state, state.jobs[job_id], about.courier_id)
+            keep_from_courier(state, state.jobs[job_id], about.courier_id)
     if about.kind == pb.INTERVENTION_KIND_SET_CLIENT_LIMITS:
         state.own_limits.pop(about.client_id, None)
         if about.client_limits.ListFields():
@@ -104,7 +102,6 @@ def policy_set(state: MarketState, event: Event) -> None:
     state.roads_digest = event.policy_set.roads_digest
     state.enforce(event.policy_set.policy, event.policy_set.time_zone_rules)
     state.renew_travel()
-    release(state, types_pb.SUBJECT_KIND_POLICY)
     if state.announced is not None and micros(state.announced.effective_time) <= state.time_us:
         state.announced = None
     if not state.policy.HasField("surge") or state.policy.surge.resolution != before.resolution:
@@ -154,7 +151,6 @@ def zones_set(state: MarketState, event: Event) -> None:
     state.zones_geojson = event.zones_set.geojson
     state.zones_sequence = event.sequence
     state.zones = zones_of_log(state.zones_geojson)
-    release(state, types_pb.SUBJECT_KIND_ZONES)
     names = {zone.name for zone in state.zones.zones}
     state.pauses = {name: pause for name, pause in state.pauses.items() if name in names}
     rows = update_zone_columns(list(state.queue.values()), state.zones)

@@ -7,7 +7,7 @@ from collections import Counter
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound
 from dispatcher.core.times import micros, timestamp
-from dispatcher.market.reviews.contests import open_by_operator, review_changes_standing
+from dispatcher.market.reviews.contests import open_by_operator
 from dispatcher.market.shared.interventions import record
 from dispatcher.market.state.couriers import NOTICE_US, admission_problems, expired_documents
 from dispatcher.market.state.drafts import Drafts
@@ -45,7 +45,7 @@ def suspend_admission(state: MarketState, command: commands.SuspendAdmission, no
     if command.courier_id not in state.admissions:
         text = f"courier {command.courier_id!r} has no admission: to ask about the account, call OpenReview"
         raise NotFound("admission", command.courier_id, text)
-    changes = review_changes_standing(state.account(command.courier_id))
+    changes = not state.account(command.courier_id).is_restricted
     record(
         drafts,
         pb.INTERVENTION_KIND_SUSPEND_ADMISSION,

@@ -28,9 +28,7 @@ def person_invited(state: MarketState, event: Event) -> None:
 def token_renewed(state: MarketState, event: Event) -> None:
     """Replace the token of a device. The first renewal uses up the invitation, and signs the device in."""
     body = event.token_renewed
-    kept = state.access.devices.get(body.device_id)
-    if kept is None:  # a repair of the log has skipped the invitation
-        return
+    kept = state.access.devices[body.device_id]
     device = kept.device
     if device.kind == access_pb.DEVICE_KIND_INVITATION:
         device.kind = access_pb.DEVICE_KIND_INVITED

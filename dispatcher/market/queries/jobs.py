@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
 from dispatcher.market.couriers import lost_contact
-from dispatcher.market.engine import quarantine
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.promises import patient_until_us
 from dispatcher.market.job_model.stops import Visit, wanted_us
@@ -19,12 +18,10 @@ from dispatcher.market.shared import client_limits as limits
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import ClosedOffer
 from dispatcher.market.travel import disclosure
-from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import series_pb2 as series_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import tracking_pb2 as tracking_pb
 
 # --- Jobs and offers
@@ -160,18 +157,3 @@ def lost_jobs(market: Market) -> Iterator[lost_contact.LostJob]:
 def lost_job_sentence(market: Market, lost: lost_contact.LostJob, now_us: int) -> str:
     """Return what happens to a job after lost contact with its courier, and what the operator can do."""
     return lost_contact.task_sentence(market.state, lost, now_us)
-
-
-def quarantined(market: Market) -> Collection[snapshot_pb.QuarantinedSubject]:
-    """Return the subjects that a repair of the log took out of the market, in the order of quarantine."""
-    return market.state.quarantined.values()
-
-
-def jobs_affected(market: Market, subject: quarantine.Subject) -> list[events_pb.QuarantinedJob]:
-    """Return the jobs that end, queue again or leave a courier when a subject is quarantined."""
-    return quarantine.jobs_affected(market.state, subject)
-
-
-def contradictions(market: Market) -> list[quarantine.Subject]:
-    """Return the subjects whose records contradict others. Only a log with skipped events has any."""
-    return list(quarantine.contradictions(market.state))

@@ -14,12 +14,11 @@ from dispatcher.market.shared.plausibility import find_flag_review
 from dispatcher.market.shared.review_procedure import LONGEST_STATEMENTS, fits_statement, open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.state.standing import Account, level_of
+from dispatcher.market.state.standing import level_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
-from ratings.standing import Level
 
 # The limit of open contests per person. Reviewers decide the oldest first, so more would delay everybody.
 MAX_CONTESTS = 100
@@ -94,13 +93,6 @@ def _add_statement(review: pb.Review, command: commands.ContestDecision, drafts:
     return str(review.review_id)
 
 
-def review_changes_standing(account: Account) -> bool:
-    """Return whether an operator's request for a review changes the standing of an account."""
-    # A restricted or ended account stays so while the review is open. An account can be under review without a review
-    # after a repair of the log.
-    return not account.is_restricted and account.level is not Level.UNDER_REVIEW
-
-
 def open_by_operator(state: MarketState, command: commands.OpenReview, now_us: int, drafts: Drafts) -> str:
     """Open a review of an account for an operator. Nothing else changes for the person until the review is decided.
 
@@ -121,8 +113,10 @@ def open_by_operator(state: MarketState, command: commands.OpenReview, now_us: i
     )
     set_deciders(change, [command.operator_id])
     before = deciders(account.change) if account.is_restricted and account.change is not None else []
-    changes = review_changes_standing(account)
-    decision_id = change_standing_by_human(state, change, now_us, drafts) if changes else account.decision_id
+    # A restricted or ended account stays so while the review is open.
+    decision_id = (
+        account.decision_id if account.is_restricted else change_standing_by_human(state, change, now_us, drafts)
+    )
     review = pb.Review(
         kind=pb.REVIEW_KIND_STANDING,
         subject_id=command.subject_id,

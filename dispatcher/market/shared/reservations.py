@@ -115,9 +115,7 @@ def drop(state: MarketState, job: job_pb.Job) -> None:
 
 def _update_columns(state: MarketState, courier_id: str) -> None:
     """Update the columns of the courier's next reserved pickup."""
-    number = state.courier_index.get(courier_id)
-    if number is None:  # a repair of the log may have skipped the first event of a courier
-        return
+    number = state.courier_index[courier_id]
     first = next(iter(reserved_jobs(state, courier_id)), None)
     if first is None:
         state.columns.set_reserved(number, None, 0)

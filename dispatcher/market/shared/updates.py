@@ -252,9 +252,3 @@ def keep_from_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> N
     before = couriers.get(courier_id, Exclusion(0, 0))
     until_us = max(state.time_us, state.queue_moment(job)) + max(span(state.policy.offers.reoffer_after), UNASSIGNED_US)
     couriers[courier_id] = Exclusion(max(until_us, before.until_us), before.times)
-
-
-def release(state: MarketState, kind: types_pb.SubjectKind, subject_id: str | None = None) -> None:
-    """Let a quarantined subject take part again. ``subject_id`` None: all subjects of the kind."""
-    for key in [key for key in state.quarantined if key[0] == kind and subject_id in (None, key[1])]:
-        del state.quarantined[key]

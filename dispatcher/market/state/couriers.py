@@ -195,8 +195,6 @@ class CourierColumns:
         """Update the positions by the event of a round."""
         if not body.moved_number_deltas:
             return
-        # A log repair may have skipped a courier's first event. Add rows, so that the other couriers still move.
-        self.grow_to(sum(body.moved_number_deltas[:]))
         moved = self.delta_of(body)
         numbers = moved.numbers
         self.latitude_e7[numbers], self.longitude_e7[numbers] = moved.latitude_e7, moved.longitude_e7

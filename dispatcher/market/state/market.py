@@ -180,8 +180,6 @@ class MarketState:
     # Caches of H3 cells, which do not come from the log
     grid: CellGrid = field(default_factory=CellGrid)
     cell_cache: CellCache = field(default_factory=CellCache)
-    # (kind, id) of quarantined subjects -> the quarantine, in order of time
-    quarantined: dict[tuple[types_pb.SubjectKind, str], snapshot_pb.QuarantinedSubject] = field(default_factory=dict)
     # courier id -> admission, in order of first admission
     admissions: dict[str, courier_pb.Admission] = field(default_factory=dict)
     # decision id -> adjustment of pay that can still be corrected; in order of time

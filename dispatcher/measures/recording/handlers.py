@@ -1,4 +1,4 @@
-"""Record the events of shifts, policies, quarantines and reviews, and list the handler of each kind of event.
+"""Record the events of shifts, policies and reviews, and list the handler of each kind of event.
 
 The handlers of jobs are in ``jobs``. All handlers run before the accumulators.
 """
@@ -11,13 +11,12 @@ from typing import Any
 from dispatcher.core.times import occurred_us
 from dispatcher.measures.recording import jobs
 from dispatcher.measures.recording.calendar import count_all_time, follow_time_zone
-from dispatcher.measures.recording.steps import end_job, end_shift, settle_other, take_from_courier, up_to_now
+from dispatcher.measures.recording.steps import end_shift, settle_other, up_to_now
 from dispatcher.measures.records.couriers import WAITING, CourierRecord
 from dispatcher.measures.records.jobs import Payment
 from dispatcher.measures.records.policy_parameters import policy_parameters
 from dispatcher.measures.records.records import AreaLookup, Records
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
 
 # --- Shifts, positions, zone queues and pay without a job
 
@@ -36,9 +35,12 @@ def courier_online(body: events_pb.CourierOnline, records: Records) -> None:
 
 
 def courier_offline(body: events_pb.CourierOffline, records: Records) -> None:
-    end_courier_shift(records, body.courier_id, occurred_us(body, records.now_us))
+    courier = up_to_now(records, body.courier_id)
+    end_shift(courier, records.jobs, occurred_us(body, records.now_us), records.work)
+    records.distances.end_shift(courier.number)
+    courier.last_seen_us = records.now_us
+    del records.online[body.courier_id]
     payment = settle_other(records, body.postings)
-    courier = records.couriers[body.courier_id]
     courier.shift_settled_us = courier.spread_top_up(_top_up(payment), courier.shift_settled_us)
 
 
@@ -52,14 +54,6 @@ def period_settled(body: events_pb.PeriodSettled, records: Records) -> None:
 
 def _top_up(payment: Payment) -> int:
     return sum(amount for line, amount in payment.lines if line == "top_up")
-
-
-def end_courier_shift(records: Records, courier_id: str, at_us: int) -> None:
-    courier = up_to_now(records, courier_id)
-    end_shift(courier, records.jobs, at_us, records.work)
-    records.distances.end_shift(courier.number)
-    courier.last_seen_us = records.now_us
-    del records.online[courier_id]
 
 
 def queue_joined(body: events_pb.QueueJoined, records: Records) -> None:
@@ -107,34 +101,6 @@ def zones_set(body: events_pb.ZonesSet, records: Records) -> None:
     records.areas = AreaLookup(body.geojson)
 
 
-# --- Quarantine
-
-
-def subject_quarantined(body: events_pb.SubjectQuarantined, records: Records) -> None:
-    """Withdraw the offers of the quarantined subject, end or queue its jobs, and end the shift of a courier."""
-    offers = {affected.offer_id: affected.courier_id for affected in body.jobs if affected.offer_id}
-    offers |= {other.offer_id: other.courier_id for affected in body.jobs for other in affected.other_offers}
-    for offer_id, courier_id in offers.items():
-        if offer_id in records.offers.open:
-            if courier_id in records.online:
-                up_to_now(records, courier_id)
-            records.offers.close(offer_id, "withdrawn", records.couriers.get(courier_id))
-    for affected in body.jobs:
-        job = records.jobs.get(affected.job_id)
-        if job is None:
-            continue
-        take_from_courier(records, affected.job_id, job, records.now_us)
-        job.offers.clear()
-        job.courier_id, job.to_pickup_us, job.at_pickup_us = "", 0, 0
-        if affected.ended:
-            end_job(records, affected.job_id, "quote_cancelled" if job.state == "quoted" else "cancelled")
-        else:
-            job.state = "queued"
-            job.base_pay -= affected.way_pay_minor_units
-    if body.kind == types_pb.SUBJECT_KIND_COURIER and body.subject_id in records.online:
-        end_courier_shift(records, body.subject_id, records.now_us)
-
-
 # --- Reviews
 
 
@@ -153,7 +119,6 @@ def review_decided(body: events_pb.ReviewDecided, records: Records) -> None:
 
 
 RECORDING: dict[str, Callable[[Any, Records], None]] = {
-    "subject_quarantined": subject_quarantined,
     "policy_set": policy_set,
     "zones_set": zones_set,
     "job_quoted": jobs.job_quoted,

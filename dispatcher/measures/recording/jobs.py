@@ -78,8 +78,6 @@ def job_queued(body: events_pb.JobQueued, records: Records) -> None:
 
 def job_expired(body: events_pb.JobExpired, records: Records) -> None:
     job = records.jobs[body.job_id]
-    # A courier can still have the job if a repair of the log has skipped its release.
-    take_from_courier(records, body.job_id, job, records.now_us)
     end_job(records, body.job_id, "quote_expired" if job.state == "quoted" else "expired")
 
 

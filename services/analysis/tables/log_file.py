@@ -10,7 +10,7 @@ from pathlib import Path
 
 from dispatcher.core.events import Use, bodies_for, couriers_of, held_job, jobs_of
 from dispatcher.core.times import STEPS, occurred_us
-from dispatcher.log.files import LogFileError, read_log, skipped_in
+from dispatcher.log.files import read_log, replay_error
 from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -19,7 +19,6 @@ from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows
 from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
 from services.worker.host.applied_event import phases_of
-from services.worker.recovery.repair import replay_error
 
 # --- The replaying process
 
@@ -106,31 +105,7 @@ def write_log_file(source: Path, out: Path, choice: Choice, report: Report) -> d
 
     Raises LogFileError for a damaged file, and DamagedLog for a log that the market refuses.
     """
-    if not source.is_file():
-        return _write_folder(read_log(source), out, choice, report)
-    # Searching for quarantines first would add a tenth to the time, and few files have events that must be skipped.
-    try:
-        return _write_folder(_needing_no_skips(read_log(source, {})), out, choice, report)
-    except Exception:  # an event that must be skipped can raise any exception
-        skipped = skipped_in([source])
-        if not skipped:
-            raise
-    return _write_folder(read_log(source, skipped), out, choice, report)
-
-
-def _needing_no_skips(events: Iterator[events_pb.Event]) -> Iterator[events_pb.Event]:
-    """Yield the events. Raises LogFileError at a quarantine that skips an event other than EventSkipped."""
-    replaced = set()
-    for event in events:
-        kind = event.WhichOneof("body")
-        if kind == "event_skipped":
-            replaced.add(event.sequence)
-        elif kind == "subject_quarantined" and not replaced.issuperset(event.subject_quarantined.skipped_sequences):
-            raise LogFileError(f"event {event.sequence} skips earlier events")
-        yield event
-
-
-def _write_folder(events: Iterator[events_pb.Event], out: Path, choice: Choice, report: Report) -> dict[str, int]:
+    events = read_log(source)
     first = next(events)
     with output_folder(out) as folder:
         output = choice.output(folder, first.market_opened.market_id, first.market_opened)

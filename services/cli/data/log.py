@@ -30,12 +30,10 @@ from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
 from services.cli.failures import USAGE, fail, report_violations
 from services.cli.output import print_table, progress
-from services.cli.server.repair import repair
 from services.cli.stored_log import events_of, length_of, log_as_of_now, name_of, stored_log
 from services.runtime.settings import Settings
 
-log_app = typer.Typer(help="Export, show, check, audit or repair a market's event log.", no_args_is_help=True)
-log_app.command()(repair)
+log_app = typer.Typer(help="Export, show, check or audit a market's event log.", no_args_is_help=True)
 
 Out = Annotated[Path, typer.Argument(help="File to write. The ending .gz compresses it.")]
 After = Annotated[int, typer.Option(help="Show only events with a higher number than this.", min=0)]

@@ -7,7 +7,7 @@ import json
 import shlex
 from collections.abc import Iterator
 from datetime import UTC, tzinfo
-from itertools import takewhile
+from itertools import islice
 from pathlib import Path
 from typing import Annotated
 
@@ -130,7 +130,7 @@ async def _backup(folder: Path, settings: Settings) -> tuple[int, Part | None, b
 async def _check_history(folder: Path, part: Part, log: LogReader, length: int) -> None:
     """Raise BackupError if the last event of the backup is not the market's event with this number.
 
-    Only their times are compared: erasures, retention and repairs do not change them.
+    Only their times are compared: erasures and retention do not change them.
     """
     if part.last > length:
         difference = f"it holds {part.last} events, but the market has only {length}"
@@ -155,7 +155,7 @@ async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[L
 
     def events() -> Iterator[events_pb.Event]:
         nonlocal time, zone, on_roads
-        for event in takewhile(lambda event: event.sequence <= until, backups.events_of(parts)):
+        for event in islice(backups.events_of(parts), until):
             time, zone = event.time, time_zone_after(event, zone)
             if event.HasField("job_placed"):
                 on_roads = bool(event.job_placed.job.trip_source)

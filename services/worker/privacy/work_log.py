@@ -60,9 +60,6 @@ BODY_FIELDS: Fields = {
     "reservation_ended": PAYMENT,
     "operator_acted": PAYMENT,
     "review_decided": PAYMENT,
-    "subject_quarantined": _fields(
-        "kind", "subject_id", jobs=_fields("job_id", "courier_id", "offer_id", "ended", "other_offers")
-    ),
 }
 # The platform's leg of these events is its commission on the courier's job.
 JOB_ENDS = ("job_completed", "job_failed", "job_cancelled")
@@ -95,8 +92,6 @@ def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
             return bool(body.rating.rated_id == courier_id and body.rating.rater == job_pb.ACTOR_CLIENT)
         case "standing_changed":
             return bool(body.change.person_id == courier_id)
-        case "subject_quarantined":
-            return _keep_own_quarantine(body, courier_id)
     named = "courier_id" in BODY_FIELDS[kind] and body.courier_id == courier_id
     if "postings" not in BODY_FIELDS[kind]:
         return named
@@ -109,17 +104,6 @@ def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
     if "courier_id" in BODY_FIELDS[kind] and not named:
         body.ClearField("courier_id")
     return named or bool(body.postings.legs)
-
-
-def _keep_own_quarantine(body: events_pb.SubjectQuarantined, courier_id: str) -> bool:
-    for job in body.jobs:
-        _keep_rows(job.other_offers, lambda offer: offer.courier_id == courier_id)
-        if job.courier_id != courier_id:
-            job.courier_id = job.offer_id = ""
-    _keep_rows(body.jobs, lambda job: bool(job.courier_id or job.other_offers))
-    if body.kind != types_pb.SUBJECT_KIND_COURIER or body.subject_id != courier_id:
-        body.ClearField("subject_id")
-    return bool(body.subject_id or body.jobs)
 
 
 def _keep_rows(rows: Any, is_own: Callable[[Any], bool]) -> None:

@@ -1,1 +1,1 @@
-"""Load a market from snapshots and its log, follow it as a standby, restore a backup, and repair a damaged log."""
+"""Load a market from snapshots and its log, follow it as a standby, and restore a backup."""

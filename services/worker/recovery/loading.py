@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from time import monotonic
 
 from dispatcher.core.errors import DamagedLog, TablesBehind
+from dispatcher.log.files import replay_error
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
 from dispatcher.log.upgrading import in_present_form, upgrade_log
@@ -20,7 +21,6 @@ from services.worker.host.applied_event import AppliedEvent, applied
 from services.worker.host.memory import Database
 from services.worker.host.projector import Backlog, Projector
 from services.worker.recovery.market_copy import MAX_WAITING, MarketCopy
-from services.worker.recovery.repair import replay_error
 from services.worker.recovery.snapshots import SnapshotSchedule, restore_latest, save_snapshot
 from services.worker.streams.messages import EVENTS, RecentMessages
 from services.worker.streams.publication import apply_to_measures

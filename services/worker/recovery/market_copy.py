@@ -61,14 +61,12 @@ class MarketCopy:
     def continues(self, news: LogNews, events: Sequence[events_pb.Event]) -> bool:
         """Return whether the events continue this copy. They must begin with the copy's last event.
 
-        The result is False after an erasure, a repair, or a failover that lost events. The rounding of old positions
-        does not matter, unless later events compensate for the rounding.
+        The result is False after an erasure, or a failover that lost events. The rounding of old positions does not
+        matter, unless later events compensate for the rounding.
         """
         sequence = self.market.sequence
         if news.last_sequence < sequence or (news.rewritten > sequence and news.rewritten != self.rewritten):
             return False
-        if not events:
+        if not events or not sequence:
             return True
-        if sequence and (events[0].sequence != sequence or micros(events[0].time) != self.market.time_us):
-            return False
-        return not any(event.HasField("subject_quarantined") for event in events[1 if sequence else 0 :])
+        return events[0].sequence == sequence and micros(events[0].time) == self.market.time_us

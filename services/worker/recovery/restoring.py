@@ -4,24 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import islice
+from typing import Any
 
 import asyncpg
 
-from dispatcher.core.errors import DamagedLog
+from dispatcher.log.files import replay_error
 from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections, Rows
-from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.host.applied_event import applied
-from services.worker.recovery.repair import replay_error
 from services.worker.recovery.snapshots import SnapshotSchedule, save_snapshot
-from services.worker.recovery.trial import check_writable
 
 BATCH = 5_000
+INT64, INT16 = 2**63, 2**15
 
 
 async def restore(
@@ -36,63 +35,73 @@ async def restore(
     before the restore is complete. Raises WrongState if the market already has events, and MarketHeld if another
     process serves it.
 
-    The restore saves periodic snapshots, for pages that show earlier moments. If an event cannot be applied, the market
-    gets the whole log, but no rows from this event on and no snapshot.
-    In that case, this raises DamagedLog, and `gig log repair` makes the market usable.
+    The restore saves periodic snapshots, for pages that show earlier moments. If an event cannot be applied, this
+    raises DamagedLog, and the restore stays unfinished until it is repeated.
     """
     async with hold_market(pool, market_id, "restore"):
-        return await _restore(LogStore(pool, market_id), events, report)
+        store = LogStore(pool, market_id)
+        await store.begin_restore()
+        projections = Projections(store)
+        await projections.load()
+        market, measures, verifier, schedule = Market.new(), Measures(), LogVerifier(), SnapshotSchedule()
+        remaining = iter(events)
+        while batch := list(islice(remaining, BATCH)):
+            rows = Rows()
+            for event in batch:
+                try:
+                    _add_rows(rows, market, event)
+                    measures.apply(event)
+                    verifier.check(event)
+                except Exception as error:  # a damaged event can raise any exception
+                    raise replay_error(market_id, event, error) from None
+            await store.append(batch)
+            await projections.write(rows)
+            if schedule.is_due(market.sequence):
+                await save_snapshot(store, market, measures)
+                schedule.saved(market.sequence)
+            report(market.sequence)
+        await save_snapshot(store, market, measures)
+        await store.end_restore()
+    return verifier
 
 
-async def _restore(store: LogStore, events: Iterable[events_pb.Event], report: Callable[[int], None]) -> LogVerifier:
-    pool, market_id = store.pool, store.market_id
-    await store.begin_restore()
-    projections = Projections(store)
-    await projections.load()
-    replay, remaining = _Replay(market_id), iter(events)
-    schedule = SnapshotSchedule()
-    while batch := list(islice(remaining, BATCH)):
-        await store.append(batch)
-        if replay.failure is None:
-            rows = replay.add(batch)
-            if rows.sequence:
-                await projections.write(rows)
-        if replay.failure is None and schedule.is_due(replay.market.sequence):
-            await save_snapshot(store, replay.market, replay.measures)
-            schedule.saved(replay.market.sequence)
-        report(batch[-1].sequence)
-    if replay.failure is None:
-        await save_snapshot(store, replay.market, replay.measures)
-    else:
-        await pool.execute(query("drop_snapshots_from"), market_id, 0)
-    await store.end_restore()
-    if replay.failure is not None:
-        raise replay.failure
-    return replay.verifier
+def _add_rows(rows: Rows, market: Market, event: events_pb.Event) -> None:
+    """Apply an event to the market, and add its rows. Raise ValueError if the tables cannot hold them."""
+    market.apply([event])
+    changed, own = applied(market, event), Rows()
+    own.add(event, changed.kind, changed.jobs, changed.phases)
+    _check_writable(own)
+    rows.add(event, changed.kind, changed.jobs, changed.phases)
 
 
-class _Replay:
-    """The state, the measures and the check of a log. ``failure``: names the first event that cannot be applied."""
-
-    def __init__(self, market_id: str) -> None:
-        self._market_id = market_id
-        self.market, self.measures, self.verifier = Market.new(), Measures(), LogVerifier()
-        self.failure: DamagedLog | None = None
-
-    def add(self, events: Iterable[events_pb.Event]) -> Rows:
-        """Apply events and return their rows. Stop at the first event that cannot be applied."""
-        rows = Rows()
-        for event in events:
-            try:
-                self.market.apply([event])
-                self.measures.apply(event)
-                changed = applied(self.market, event)
-                own = Rows()
-                own.add(event, changed.kind, changed.jobs, changed.phases)
-                check_writable(own)
-                self.verifier.check(event)
-            except Exception as error:  # a damaged event can raise any exception
-                self.failure = replay_error(self._market_id, event, error)
-                break
-            rows.add(event, changed.kind, changed.jobs, changed.phases)
-        return rows
+def _check_writable(rows: Rows) -> None:
+    """Raise ValueError for a value that PostgreSQL cannot hold: a NUL in a string, or an integer beyond its column."""
+    jobs = [(job.job_id, job.client_id, job.courier_id, job.state) for job in rows.jobs.values()]
+    ratings = [(*key, *row[:2]) for key, row in rows.ratings.items()]
+    reviews = [(review.review_id, review.subject_id, review.decision_id) for review, _, _ in rows.reviews.values()]
+    tables: tuple[Iterable[tuple[Any, ...]], ...] = (
+        jobs,
+        ratings,
+        reviews,
+        rows.history,
+        rows.pay,
+        rows.phases,
+        rows.decisions,
+        rows.accesses,
+        rows.opinions,
+    )
+    for table in tables:
+        for row in table:
+            for value in row:
+                if (isinstance(value, str) and "\0" in value) or (isinstance(value, int) and abs(value) >= INT64):
+                    raise ValueError("a value that no table can hold")
+    small = (
+        *(job.state for job in rows.jobs.values()),
+        *(rater for _, rater in rows.ratings),
+        *(number for _, leg, _, _, _, _, line, *_ in rows.pay for number in (leg, line)),
+        *(phase for *_, phase in rows.phases),
+        *(kind for _, _, _, kind, _ in rows.decisions),
+        *(outcome for *_, outcome in rows.opinions),
+    )
+    if any(not -INT16 <= number < INT16 for number in small):
+        raise ValueError("an enum value that no table can hold")

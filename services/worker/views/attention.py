@@ -9,14 +9,11 @@ import numpy as np
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import duration_text
-from dispatcher.core.messages import value_name, value_names
-from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
+from dispatcher.core.messages import value_names
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.parameters import position_limit_us
 from gig.v1 import oversight_service_pb2 as pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import types_pb2
 from services.runtime.steps import Steps
 from services.worker.dispatch.set_aside import Incident
 from services.worker.host.served_market import ServedMarket
@@ -37,12 +34,6 @@ from services.worker.views.attention_sources import (
 QUARANTINED, STUCK_JOB = pb.ATTENTION_KIND_QUARANTINED, pb.ATTENTION_KIND_STUCK_JOB
 LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
 STALE_POSITION = pb.ATTENTION_KIND_STALE_POSITION
-# How a subject takes part again after a repair of the log. Other kinds of subject cannot return.
-_NEXT_STEPS = {
-    types_pb2.SUBJECT_KIND_COURIER: "The courier can go online again. ",
-    types_pb2.SUBJECT_KIND_POLICY: "Publish the policy again if it is not in force. ",
-    types_pb2.SUBJECT_KIND_ZONES: "Publish the zones again. ",
-}
 # The largest number of stale positions in the list. The metric counts all of them.
 MAX_STALE = 1_000
 
@@ -51,8 +42,6 @@ def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]
     """Yield the ids of the people whom the items concern, as their subject or through a job or review."""
     market = sources.served.market
     people = {incident.describe(market)[0] for incident in _incidents(sources) if incident.item.names_people()}
-    repaired = (one.quarantine for one in queries.quarantined(market))
-    people |= {quarantine.subject_id for quarantine in repaired if quarantine.kind in KINDS_OF_PEOPLE}
     for item in items:
         if item.courier_id:
             yield item.courier_id
@@ -80,7 +69,6 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield the items of all kinds except stale positions, which may be many after a restart."""
     found = [
         *(_of_incident(incident, sources.served.market) for incident in _incidents(sources)),
-        *map(_of_quarantined, queries.quarantined(sources.served.market)),
         *_stuck_jobs(sources),
         *_lost_jobs(sources.served),
     ]
@@ -157,24 +145,6 @@ def _of_incident(incident: Incident, market: Market) -> pb.AttentionItem:
         subject=subject,
         since=timestamp(incident.since_us),
         sentence=sentence,
-    )
-
-
-def _of_quarantined(quarantined: snapshot_pb.QuarantinedSubject) -> pb.AttentionItem:
-    """Return the item of a subject that `gig log repair` took out of the market."""
-    body = quarantined.quarantine
-    kind = value_name(types_pb2.SubjectKind, body.kind)
-    skipped = ", ".join(map(str, body.skipped_sequences[:5])) + (" and more" if len(body.skipped_sequences) > 5 else "")
-    return pb.AttentionItem(
-        id=f"repair-{quarantined.sequence}",
-        kind=QUARANTINED,
-        subject=body.subject_id,
-        since=quarantined.time,
-        sentence=(
-            f"The {kind} {body.subject_id} was taken out of the market by a repair of its log, because events "
-            f"{skipped} could not be applied. All others are served. Notify the people concerned. "
-            f"{_NEXT_STEPS.get(body.kind, '')}This item disappears after a day."
-        ),
     )
 
 

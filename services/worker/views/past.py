@@ -60,7 +60,7 @@ class PastPictures:
 
 @dataclass(slots=True, eq=False)
 class Past:
-    """A market in this process. ``rewritten``: changes when an erasure or a repair rewrites the log."""
+    """A market in this process. ``rewritten``: changes when an erasure rewrites the log."""
 
     market_id: str
     market: Market

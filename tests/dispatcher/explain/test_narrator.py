@@ -74,8 +74,7 @@ def test_every_kind_of_event_has_french_and_german_sentences_without_a_placehold
         for texts in zip(*(said(bench, event, one) for one in (ENGLISH, FRENCH, GERMAN)), strict=True):
             assert len(set(texts)) == 3
             assert not re.search("[{}]", "".join(texts))
-            if kind != "subject_quarantined":  # quotes the English name of the damaged part, such as "job"
-                assert not ENGLISH_WORDS.search(" ".join(texts[1:])), texts
+            assert not ENGLISH_WORDS.search(" ".join(texts[1:])), texts
 
 
 def test_every_constraint_that_an_operator_can_accept_is_translated() -> None:

@@ -265,20 +265,3 @@ async def test_the_server_applies_the_policy_in_force(stored, postgres) -> None:
     before = host.clock.now() - 3600 * SECOND
     assert exact([event for event in await all_of(stored) if micros(event.time) < before]) == 0
     await host.stop()
-
-
-def test_positions_in_skipped_events_are_removed(log) -> None:
-    """A repair of the log keeps the original event. Its positions are rewritten like all others."""
-    place = next(number for number, event in enumerate(log) if len(event.round_settled.moved_number_deltas) > 1)
-    online = next(number for number, event in enumerate(log) if event.HasField("courier_online"))
-    for number in (place, online):
-        original = copies(log)[number]
-        event = events_pb.Event(sequence=original.sequence, time=original.time)
-        event.event_skipped.original.CopyFrom(original)
-        rewriter = PositionRewriter(coarse(2), LoggedPositions(), {})
-        rewriter.rewrite(event)
-        kept = event.event_skipped.original
-        assert not kept.round_settled.moved_latitude_e7_deltas
-        assert not kept.round_settled.moved_number_deltas
-        assert not kept.courier_online.latitude_e7
-        assert not rewriter.pending

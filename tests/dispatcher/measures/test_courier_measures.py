@@ -15,7 +15,6 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, contest, decide, decision_of
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import Bench, north
-from tests.support.market.quarantine import JOB, quarantine
 
 
 def of_everyone(reading: Reading, slug: str) -> list[CourierMeasure]:
@@ -109,13 +108,13 @@ def test_distances_are_the_same_to_the_last_digit_however_often_they_are_read(da
     ]
 
 
-def test_a_quarantined_offer_and_weeks_without_events_count_the_same_with_and_without_readings() -> None:
+def test_a_withdrawn_offer_and_weeks_without_events_count_the_same_with_and_without_readings() -> None:
     bench = Bench()
     bench.online()
     bench.place()
     bench.round()
     bench.wait(5)
-    quarantine(bench, JOB, "job")
+    bench.do(commands.CancelJob(job_id="job", client_id=bench.job().client_id))
     often, once = Measures(), Measures()
     for event in bench.log:
         often.bring_to(micros(event.time))

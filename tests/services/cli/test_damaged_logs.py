@@ -5,14 +5,17 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+import re
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner, Result
 
+from dispatcher.core.errors import DamagedLog
 from dispatcher.core.messages import copied
 from dispatcher.log.files import write_log
+from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore
 from dispatcher.market import queries
 from gig.v1 import events_pb2 as events_pb
@@ -42,6 +45,18 @@ def unknown(event: events_pb.Event) -> None:
     event.MergeFromString(b"\xfa\x3f\x01A")
 
 
+def skipped(event: events_pb.Event) -> None:
+    """Make the event an ``event_skipped`` (field 14) of `gig log repair`."""
+    event.ClearField("job_placed")
+    event.MergeFromString(b"\x72\x02\x08\x01")
+
+
+def quarantined(event: events_pb.Event) -> None:
+    """Make the event a ``subject_quarantined`` (field 15) of `gig log repair`."""
+    event.ClearField("job_placed")
+    event.MergeFromString(b"\x7a\x02\x08\x01")
+
+
 def out_of_time(event: events_pb.Event) -> None:
     event.time.seconds = 2**62
 
@@ -50,12 +65,17 @@ def before_1970(event: events_pb.Event) -> None:
     event.time.seconds = -1
 
 
+GO_BACK = "go back to the version of gig-dispatch that wrote it"
+REMEDY = f"{GO_BACK}, or restore a backup with gig restore --until {PLACE - 1},"
+REPAIRED = "was written by gig log repair, which this version does not have"
 # Damages that no reader accepts, and a part of the message about each.
 UNUSABLE: dict[Callable[[events_pb.Event], None], str] = {
-    emptied: "has no content: run gig log repair",
+    emptied: f"has no content: {REMEDY}",
+    skipped: f"{REPAIRED}: {REMEDY}",
+    quarantined: f"{REPAIRED}: {REMEDY}",
     unknown: "was written by a newer version of gig-dispatch: upgrade",
-    out_of_time: "has a time before 1970 or after 2199: run gig log repair",
-    before_1970: "has a time before 1970 or after 2199: run gig log repair",
+    out_of_time: f"has a time before 1970 or after 2199: {REMEDY}",
+    before_1970: f"has a time before 1970 or after 2199: {REMEDY}",
 }
 
 
@@ -121,7 +141,7 @@ def test_a_half_of_a_surrogate_pair_in_an_acknowledgement_is_reported(tmp_path: 
 def test_an_event_that_the_market_cannot_apply_is_named(tmp_path: Path) -> None:
     write_log(tmp_path / "day.log", damaged(unknown_job))
     line = explained(CLI.invoke(APP, ["travel", "fit", str(tmp_path / "day.log")]))
-    assert "cannot be applied (KeyError): run gig log repair" in line
+    assert "cannot be applied (KeyError): go back" in line
 
 
 async def gig(postgres: EmbeddedPostgres, *command: str) -> Result:
@@ -150,33 +170,46 @@ async def test_commands_name_an_unusable_event_in_the_database(
     await store.acquire()
     await store.append(damaged(damage))
     commands = (*READERS, ("log", "export", str(tmp_path / "out.log")), ("backup", str(tmp_path / "backup")))
-    remedy = "upgrade this installation" if damage is unknown else "run gig log repair"
+    remedy = "upgrade this installation" if damage is unknown else REMEDY
     for command in commands:
         line = explained(await gig(postgres, *command, "--market", store.market_id))
         assert f"event {PLACE} " in line
         assert remedy in line
-    repaired = await gig(postgres, "log", "repair", "--yes", "--market", store.market_id)
-    if damage is unknown:  # a newer version can apply the event
-        assert "written by a newer version" in explained(repaired)
-    else:
-        assert repaired.exit_code == 0, repaired.output
-        assert (await gig(postgres, "log", "check", "--market", store.market_id)).exit_code == 0
 
 
-@pytest.mark.parametrize("damage", [unknown_job, with_nul, unknown_enum])
-async def test_a_restored_log_with_an_event_that_cannot_be_applied_can_be_repaired(
+@pytest.mark.parametrize("damage", [skipped, quarantined])
+async def test_an_upgrade_refuses_a_repair_before_the_latest_snapshot_and_changes_nothing(pool, damage) -> None:
+    market = f"damaged-{next(_numbers)}"
+    await restoring.restore(pool, market, DAY.log)
+    await pool.execute(query("rewrite_event"), market, [PLACE], [damaged(damage)[PLACE - 1].SerializeToString()])
+    await pool.execute("UPDATE market SET needs_upgrade = true WHERE market_id = $1", market)
+
+    async def stored() -> list[set[tuple[object, ...]]]:
+        selects = (f"SELECT * FROM {table} WHERE market_id = $1" for table in ("event", "snapshot", "job"))
+        return [set(map(tuple, await pool.fetch(select, market))) for select in selects]
+
+    before = await stored()
+    for _ in range(2):
+        host = market_host(pool, market)
+        with pytest.raises(DamagedLog, match=f"event {PLACE} .*{REPAIRED}.*{REMEDY}"):
+            await host.start()
+        await host.abandon()
+    assert await stored() == before
+
+
+@pytest.mark.parametrize("damage", [unknown_job, with_nul, unknown_enum, emptied, skipped])
+async def test_a_restore_that_fails_at_an_event_succeeds_with_the_option_that_it_suggests(
     tmp_path: Path, postgres: EmbeddedPostgres, pool, damage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(restoring, "BATCH", PLACE - 1)  # the event begins a batch
+    monkeypatch.setattr(restoring, "BATCH", PLACE - 1)  # the failed restore leaves a batch behind
     market = backup(tmp_path, damaged(damage))
     line = explained(await gig(postgres, "restore", str(tmp_path)))
-    assert f"on the log of market {market!r} cannot be applied" in line
-    assert "run gig log repair" in line
-    where = ("--market", market)
-    repaired = await gig(postgres, "log", "repair", "--yes", *where)
-    assert repaired.exit_code == 0, repaired.output
-    assert (await gig(postgres, "log", "check", *where)).exit_code == 0
+    assert GO_BACK in line
+    (until,) = re.findall(r"gig restore --until (\d+)", line)
+    restored = await gig(postgres, "restore", str(tmp_path), "--until", until)
+    assert restored.exit_code == 0, restored.output
+    assert (await gig(postgres, "log", "check", "--market", market)).exit_code == 0
     host = market_host(pool, market)
     await host.start()
-    assert "waits" in queries.jobs(host.market)
+    assert queries.couriers(host.market).keys() == {"bo", "cy"}
     await host.stop()

@@ -44,21 +44,14 @@ def test_the_positions_of_couriers_are_rounded_or_removed() -> None:
     round_ = events_pb.RoundSettled(
         moved_number_deltas=[1], moved_latitude_e7_deltas=[5], moved_longitude_e7_deltas=[5]
     )
-    skipped = events_pb.EventSkipped(original=events_pb.Event(courier_online=online))
     feed = FeedRedaction(SECRET, 2)
     assert feed.redact(events_pb.Event(courier_online=online)).courier_online.latitude_e7 == 407_100_000
-    assert feed.redact(events_pb.Event(event_skipped=skipped)).event_skipped.original.courier_online.latitude_e7 == (
-        407_100_000
-    )
     assert not feed.redact(events_pb.Event(round_settled=round_)).round_settled.moved_latitude_e7_deltas
 
 
 def test_no_leg_of_a_road_reveals_an_exact_position() -> None:
     legs = [events_pb.RoadLeg(checksum=1, metres=2, seconds=3)]
-    skipped = events_pb.EventSkipped(original=events_pb.Event(road_legs=legs))
-    assert "road_legs" not in str(
-        FeedRedaction(SECRET, 2).redact(events_pb.Event(road_legs=legs, event_skipped=skipped))
-    )
+    assert "road_legs" not in str(FeedRedaction(SECRET, 2).redact(events_pb.Event(road_legs=legs, market_resumed={})))
 
 
 def test_the_pseudonym_of_a_person_depends_on_the_market() -> None:

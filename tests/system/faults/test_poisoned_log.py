@@ -5,22 +5,29 @@ from __future__ import annotations
 import asyncio
 import math
 import re
+import shutil
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 import asyncpg
 import grpc
+import pytest
 
 from dispatcher.core import commands
+from dispatcher.log.store import LogStore, open_pool
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory
 from tests.support.broken import broken_market, broken_policy
+from tests.support.hosting import running_postgres
 from tests.support.kit import spec
+from tests.support.poison import valid_day
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online, place_request
 from tests.system.in_process import serving
@@ -115,3 +122,22 @@ async def test_a_server_serves_a_log_with_poisoned_events_also_after_a_restart(p
             )
     for item in items:
         assert caplog.text.count(f"incident {item.id}: ") == 1, "each incident is in the log once"
+
+
+async def test_a_server_with_an_event_that_cannot_be_applied_ends_with_one_clear_line() -> None:
+    folder, log = data_directory(), valid_day().log[:9]
+    with running_postgres(folder) as database:
+        pool = await open_pool(database.dsn)
+        store = LogStore(pool, "main")
+        await store.acquire()
+        await store.append([*log, events_pb.Event(sequence=10, time=log[-1].time, job_queued={"job_id": "no"})])
+        await pool.close()
+    output = folder / "server.log"
+    server = ServerProcess(data_dir=folder, output=output)
+    with pytest.raises(ServerFailed, match=r"event 10 \(job_queued\) on the log of market .*gig restore --until 9,"):
+        await server.start()
+    assert await server.wait() == 1
+    text = output.read_text("utf-8")
+    assert "Traceback" not in text
+    assert "ERROR" not in text
+    shutil.rmtree(folder)

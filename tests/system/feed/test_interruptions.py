@@ -84,7 +84,7 @@ async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_cli
             async with pool.acquire() as connection, connection.transaction():
                 await connection.execute("DELETE FROM event WHERE market_id = $1 AND sequence > 50", market)
                 await connection.execute("UPDATE market SET last_sequence = 50 WHERE market_id = $1", market)
-                await restored.append([*later[10:], *busy_log[60:65]], connection)
+                await restored._insert([*later[10:], *busy_log[60:65]], connection)
             found += [((await anext(messages)).headers or {})["Nats-Msg-Id"] for _ in range(15)]
     branches = {"": range(1, 61), "1:": range(41, 61), "2:": range(51, 66)}
     assert found == [f"{market}:{branch}{sequence}" for branch, part in branches.items() for sequence in part]

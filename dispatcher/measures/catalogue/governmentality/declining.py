@@ -13,7 +13,6 @@ from dispatcher.measures.recording.jobs import ACCEPTED, DECLINED
 from dispatcher.measures.records.couriers import WAITING
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
 
 
 @dataclass(slots=True)
@@ -74,11 +73,6 @@ class NextOffers:
     @on("courier_online", "courier_offline")
     def forget(self, body: events_pb.CourierOnline | events_pb.CourierOffline, _records: Records) -> None:
         self.waiting.pop(body.courier_id, None)
-
-    @on("subject_quarantined")
-    def forget_quarantined(self, body: events_pb.SubjectQuarantined, _records: Records) -> None:
-        if body.kind == types_pb.SUBJECT_KIND_COURIER:
-            self.waiting.pop(body.subject_id, None)
 
     @on("offer_made")
     def end(self, body: events_pb.OfferMade, records: Records) -> None:

@@ -37,12 +37,6 @@ class TakenOffers:
             self.count += 1
             self.open_us += records.now_us - made_us
 
-    @on("subject_quarantined")
-    def withdraw(self, body: events_pb.SubjectQuarantined, _records: Records) -> None:
-        for affected in body.jobs:
-            for offer_id in (affected.offer_id, *(other.offer_id for other in affected.other_offers)):
-                self.made_us.pop(offer_id, None)
-
 
 @measure(
     "taken_offers",

@@ -59,13 +59,6 @@ class Areas:
         if job.state != "quoted":
             self[job.area].cancelled += 1
 
-    @on("subject_quarantined")
-    def add_quarantined(self, body: events_pb.SubjectQuarantined, records: Records) -> None:
-        for quarantined in body.jobs:
-            job = records.jobs.get(quarantined.job_id)
-            if job is not None and quarantined.ended and job.state != "quoted":
-                self[job.area].cancelled += 1
-
     @on("job_picked_up")
     def add_wait(self, body: events_pb.JobPickedUp, records: Records) -> None:
         job = records.jobs[body.job_id]

@@ -66,8 +66,6 @@ class _Log:
     actions: LoggedActions = field(default_factory=LoggedActions)
     stop_tables: list[pa.Table] = field(default_factory=list)
     now_us: int = 0
-    # Events that a repair of the log skipped.
-    skipped: int = 0
 
     def metadata(self) -> TraceMetadata:
         """Return the metadata, from the first events of the log."""
@@ -116,8 +114,6 @@ class _Log:
             "job_rated": lambda body: self.actions.rate(body, self.now_us),
             "review_opened": lambda body: self.actions.open_review(body.review, self.now_us),
             "review_opinion_given": lambda body: self.actions.give_opinion(body, self.now_us),
-            "event_skipped": self._event_skipped,
-            "subject_quarantined": self._subject_quarantined,
         }
         for count, event in enumerate(self._events()):
             name = event.WhichOneof("body")
@@ -126,9 +122,6 @@ class _Log:
                 try:
                     handlers[name](getattr(event, name))
                 except (LookupError, ValueError, StopIteration) as error:
-                    if self.skipped:
-                        # The cause may be an event that a repair skipped.
-                        continue
                     # For example, an event of a job that was never placed.
                     reason = f"{type(error).__name__}: {error}"
                     raise TraceError(
@@ -230,18 +223,6 @@ class _Log:
             job.end_reason = state
             set_time(job.end_time, self.now_us)
             self.ready[job_id] = job
-
-    def _event_skipped(self, _body: events_pb.EventSkipped) -> None:
-        self.skipped += 1
-
-    def _subject_quarantined(self, body: events_pb.SubjectQuarantined) -> None:
-        for job in body.jobs:
-            if job.courier_id:
-                self.couriers.free(job.courier_id, self.now_us)
-            if job.ended:
-                self._end(job.job_id, "cancelled")
-            elif job.job_id in self.live:
-                self.live[job.job_id].courier_id = ""
 
     def _tip_added(self, body: events_pb.TipAdded) -> None:
         """Add a tip. Tips for jobs in earlier batches are lost."""

@@ -19,7 +19,6 @@ from gig.v1 import job_service_pb2 as pb
 from tests.support.kit import HERE, Bench, place_at
 from tests.support.market.changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
 from tests.support.market.operations import AGREED, BY, to
-from tests.support.market.quarantine import quarantine
 from tests.support.market.scheduling import (
     HOUR,
     MINUTE,
@@ -160,7 +159,7 @@ def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> Non
     assert check_ledger(bench.log)[1] == []
 
 
-@pytest.mark.parametrize("how", ["given up", "reassigned", "quarantined"])
+@pytest.mark.parametrize("how", ["given up", "reassigned"])
 def test_the_amount_for_the_longer_way_leaves_with_the_courier(how: str) -> None:
     bench, same = en_route(), Bench().place(pickup=NORTH)
     change = ask(bench, NORTH)
@@ -170,10 +169,7 @@ def test_the_amount_for_the_longer_way_leaves_with_the_courier(how: str) -> None
     if how == "reassigned":
         bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)))
     else:
-        if how == "given up":
-            bench.progress("FAILED")
-        else:
-            quarantine(bench, types_pb2.SUBJECT_KIND_COURIER, "bo")
+        bench.progress("FAILED")
         bench.round()
         bench.answer(bench.job().offer_id, "cy")
     assert (bench.job().fare, bench.job().pay) == (same.fare, same.pay)

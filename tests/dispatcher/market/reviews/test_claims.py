@@ -11,10 +11,8 @@ from dispatcher.log.projections import Rows
 from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
-from gig.v1 import types_pb2
 from tests.dispatcher.market.reviews.helpers import strict
 from tests.support.kit import Bench
-from tests.support.market.quarantine import quarantine
 
 
 def with_review(chosen: policy_pb.Policy | None = None) -> tuple[Bench, str]:
@@ -70,17 +68,13 @@ def test_the_table_of_reviews_keeps_the_event_that_opened_each() -> None:
 
 
 def test_an_account_has_at_most_one_review_at_a_time() -> None:
-    """A repair can remove the review of an account. The account is then free for the next one."""
     bench, review_id = with_review(strict())
     again = commands.OpenReview(operator_id="olu", subject_id="bo", statement="and at this")
     with pytest.raises(WrongState, match="already open"):
         bench.do(again)
-    quarantine(bench, types_pb2.SUBJECT_KIND_REVIEW, review_id)
-    bench.do(again)
-    (review,) = queries.reviews(bench.market).values()
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review.review_id))
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
     restricted = {"outcome": pb.REVIEW_OUTCOME_UPHELD, "level": policy_pb.STANDING_LEVEL_RESTRICTED}
-    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review.review_id, reason="saw it all", **restricted))
+    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review_id, reason="saw it all", **restricted))
     bench.do(again)
     with pytest.raises(WrongState, match="already open"):
         bench.do(again)

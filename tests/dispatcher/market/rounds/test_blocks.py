@@ -7,11 +7,13 @@ import pytest
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.market import PositionDelta
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.measures import Measures
+from gig.v1 import courier_service_pb2 as courier_pb
 from matching.solve.round import solve
 from tests.support.kit import Bench
 from tests.support.market.operations import assign
-from tests.support.market.quarantine import check_whole
 from tests.support.market.scheduling import scheduling
 
 BLOCK = commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
@@ -22,6 +24,29 @@ def waiting() -> Bench:
     bench.online()
     bench.place()
     return bench
+
+
+def check_whole(bench: Bench) -> None:
+    """Check that snapshot and fold agree, measures count the same people, and the log has no errors."""
+    saved = bench.market.snapshot()
+    data = saved.SerializeToString(deterministic=True)
+    assert Market.restore(saved).snapshot().SerializeToString(deterministic=True) == data
+    assert Market.replay(bench.log).snapshot().SerializeToString(deterministic=True) == data
+    assert violations(bench.log) == []
+    measures = Measures()
+    for event in bench.log:
+        measures.apply(event)
+    couriers = queries.couriers(bench.market)
+    online = {name for name, one in couriers.items() if one.state != courier_pb.COURIER_STATE_OFFLINE}
+    assert measures.records.online.keys() == online
+    assert sorted(measures.records.couriers_by_state().elements()) == sorted(
+        {"offered": "free", "with_job": "with_job"}.get(name, name)
+        for name in (
+            courier_pb.CourierState.Name(couriers[who].state).removeprefix("COURIER_STATE_").lower() for who in online
+        )
+    )
+    live = {name for name, job in queries.jobs(bench.market).items() if not job.HasField("end_time")}
+    assert measures.records.jobs.keys() == live
 
 
 def test_a_block_withdraws_the_open_offer_of_the_pair() -> None:

@@ -11,7 +11,6 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.busy_market import START_US, BusyMarket
 from tests.support.kit import HERE, THERE, Bench, stop
-from tests.support.market.quarantine import quarantine
 
 DAY_S = 86_400
 FAR = (40.80, -73.95)
@@ -66,9 +65,9 @@ def varied_weeks() -> list[events_pb.Event]:
     _bundle_and_stops(bench)
     bench.wait(DAY_S)
     bench.online(at=FAR)
-    offer(bench, "quarantined", pickup=FAR)
+    offer(bench, "withdrawn", pickup=FAR)
     bench.wait(20)
-    quarantine(bench, types_pb.SUBJECT_KIND_JOB, "quarantined")
+    bench.do(commands.CancelJob(job_id="withdrawn", client_id="client-of-withdrawn"))
     bench.wait(4 * DAY_S + 0.123)
     bench.answer(offer(bench, "running", pickup=FAR))
     bench.wait(50)

@@ -15,7 +15,6 @@ from dispatcher.core.messages import copied
 from dispatcher.log.files import write_log
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
-from gig.v1.types_pb2 import SUBJECT_KIND_JOB
 from services.analysis.tables.catalogue import CATALOGUE
 from services.analysis.tables.files import output_folder
 from services.cli.main import app
@@ -146,20 +145,3 @@ def test_a_log_that_the_market_refuses_leaves_no_folder(busy_log: list[events_pb
     assert ended.exit_code == 1
     assert f"event {damaged.sequence} " in ended.stderr
     assert [path.name for path in tmp_path.iterdir()] == ["damaged.log"]
-
-
-@pytest.mark.parametrize("is_refused", [False, True])
-def test_an_event_that_a_later_quarantine_skips_has_no_rows(
-    busy_log: list[events_pb.Event], tmp_path: Path, is_refused: bool
-) -> None:
-    completed = copied(next(event for event in busy_log if event.HasField("job_completed")))
-    body = completed.job_completed
-    quarantine = events_pb.Event(sequence=completed.sequence + 1, time=completed.time)
-    quarantine.subject_quarantined.kind, quarantine.subject_quarantined.subject_id = SUBJECT_KIND_JOB, body.job_id
-    quarantine.subject_quarantined.skipped_sequences.append(completed.sequence)
-    if is_refused:
-        body.job_id = "unknown"
-    write_log(tmp_path / "repaired.log", [*busy_log[: completed.sequence - 1], completed, quarantine])
-    out = written(tmp_path / "out", str(tmp_path / "repaired.log"))
-    assert completed.sequence not in {row["sequence"] for row in rows_of(out, "ledger_entries")}
-    assert "completed" not in {row["state"] for row in rows_of(out, "jobs")}

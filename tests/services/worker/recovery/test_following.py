@@ -10,17 +10,16 @@ from collections.abc import AsyncIterator
 import asyncpg
 import pytest
 from google.protobuf.duration_pb2 import Duration
-from typer.testing import CliRunner
 
 from dispatcher.core import commands
 from dispatcher.core.times import micros
 from dispatcher.log.privacy.retention import apply_retention
+from dispatcher.log.sql import query
 from dispatcher.log.store import LogNews, LogStore, open_pool
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
-from services.cli.main import app
 from services.runtime.tasks import end_tasks
 from services.worker.failures import Failures
 from services.worker.market_host import MarketHost
@@ -104,10 +103,9 @@ async def test_a_market_can_be_followed_before_it_exists(pool) -> None:
     await follower.stop()
 
 
-async def until_copied_again(host: MarketHost, sequence: int) -> MarketCopy:
-    """Wait until another copy of the log has this event."""
+async def until_copied_again(host: MarketHost, earlier: MarketCopy, sequence: int) -> MarketCopy:
+    """Wait until another copy of the log than ``earlier`` has this event."""
     assert host._standby is not None
-    earlier = host._standby.copy
     while host._standby.copy is earlier:
         await asyncio.sleep(0.01)
     await until_copied(host, sequence)
@@ -127,14 +125,15 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     await leader.served.submit(commands.CancelJob(job_id="job", client_id=PERSON, reason="late"), lambda _market: None)
     await follower.follow()
     assert follower._standby is not None
-    assert follower._standby.copy is not None
+    earlier = follower._standby.copy
+    assert earlier is not None
     if not noticed:  # the follower reads no event between the erasure and the takeover
         copy = await follower._end_following()
         follower._end_following = functools.partial(asyncio.sleep, 0, copy)
     erasures = Erasures(leader.erasure_parts, postgres.dsn)
     await erasures.erase(call_by(PERSON, "e", method="TransparencyService/EraseMyData"), PERSON)
     if noticed:
-        copy = await until_copied_again(follower, leader.market.sequence)
+        copy = await until_copied_again(follower, earlier, leader.market.sequence)
         assert PERSON.encode() not in copy.market.snapshot().SerializeToString()
         assert not any(PERSON in str(change) for change in copy.waiting)
     await erasures.stop()
@@ -147,11 +146,9 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     await follower.stop()
 
 
-async def test_a_damaged_log_is_reported_once_and_followed_after_its_repair(
-    pool, postgres, caplog, monkeypatch
-) -> None:
+async def test_a_damaged_log_is_reported_once_and_followed_once_it_is_sound(pool, caplog, monkeypatch) -> None:
     monkeypatch.setattr(following, "RETRY_S", 0.0)
-    market_id = "followed-repair"
+    market_id = "followed-damage"
     leader, follower = (market_host(pool, market_id) for _ in range(2))
     await leader.start()
     await place(leader, "job")
@@ -167,9 +164,8 @@ async def test_a_damaged_log_is_reported_once_and_followed_after_its_repair(
             await dropped.wait()
             dropped.clear()
     assert caplog.text.count("cannot be followed") == 1
-    where = ("--database-url", postgres.dsn, "--market", market_id)
-    outcome = await asyncio.to_thread(CliRunner().invoke, app(), ["log", "repair", "--yes", *where])
-    assert outcome.exit_code == 0, outcome.output
+    sound = events_pb.Event(sequence=damaged.sequence, time=damaged.time, data_accessed={"reader_id": "olu"})
+    await pool.execute(query("rewrite_event"), market_id, [sound.sequence], [sound.SerializeToString()])
     await until_copied(follower, await store.length())
     await follower.start()
     assert state(follower) == await loaded_state(pool, market_id)

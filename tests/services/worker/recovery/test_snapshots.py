@@ -135,7 +135,7 @@ async def test_a_row_that_another_program_added_is_part_of_the_log(pool: asyncpg
     with pytest.raises(DamagedLog, match=rf"event {last + 1} \(unreadable\)"):
         await market_host(pool, "added-to").start()
     await pool.execute("DELETE FROM event WHERE market_id = $1 AND sequence = $2", "added-to", last + 1)
-    with pytest.raises(DamagedLog, match=rf"event {last + 1} \(missing\) .* gig log repair"):
+    with pytest.raises(DamagedLog, match=rf"event {last + 1} \(missing\) .* gig restore --until {last},"):
         await market_host(pool, "added-to").start()
 
 
