@@ -13,7 +13,7 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.timestamp_pb2 import Timestamp
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -262,7 +262,6 @@ def test_a_rule_that_cannot_be_evaluated_is_a_fault_of_its_field() -> None:
     assert "policy.privacy.expire_after: must be at most 10,000 years" in status.message
 
 
-@settings(max_examples=60, deadline=None)
 @given(data=st.data(), request_type=st.sampled_from(REQUESTS))
 def test_no_bytes_make_validation_raise(data, request_type) -> None:
     """Random messages with all kinds of values in all fields."""

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -33,6 +33,7 @@ from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.privacy.retention import Retention
 from services.worker.recovery.restoring import restore
+from tests.sizes import costly
 from tests.support.hosting import market_host
 from tests.support.kit import Bench
 
@@ -85,7 +86,7 @@ def ways(events: list[events_pb.Event]) -> Iterator[list[int]]:
             yield at[:, moved].ravel().tolist()
 
 
-@settings(max_examples=25, deadline=None)
+@costly()
 @given(share=st.floats(0.0, 1.0), decimals=st.integers(0, 4), gone=st.booleans())
 def test_rewriting_any_part_of_the_log_keeps_all_later_positions(log, share, decimals, gone) -> None:
     events = copies(log)

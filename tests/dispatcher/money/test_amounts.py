@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 from google.protobuf.message import Message
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -80,7 +80,6 @@ def work(data: st.DataObject, bench: Bench, job_id: str) -> None:
 
 
 @given(st.data())
-@settings(max_examples=60, deadline=None)
 def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data: st.DataObject) -> None:
     bench = Bench(drawn(data))
     if data.draw(st.booleans()):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -101,7 +101,6 @@ def test_a_job_accepted_on_the_way_does_not_count_the_rest_of_the_first_ride_aga
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
 
 
-@settings(max_examples=100, deadline=None)
 @given(
     start=SPOTS,
     jobs=st.lists(

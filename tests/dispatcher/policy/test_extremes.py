@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 import pytest
 from google.protobuf.descriptor import FieldDescriptor
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -29,6 +29,7 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from services.worker.methods.statements import WorkRecords, phases_of, statement
+from tests.sizes import costly
 from tests.support.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
 from tests.support.fuzz.requests import square
 from tests.support.kit import HERE, START, Bench
@@ -325,7 +326,7 @@ def _repairs() -> list[tuple[FieldPath, Any]]:
     return [(path, wanted[path.name]) for path in PATHS if path.name in wanted]
 
 
-@settings(max_examples=30, deadline=None)
+@costly()
 @given(picked=st.lists(st.sampled_from(CHANGES), min_size=1, max_size=12))
 def test_some_values_at_the_ends_of_their_bounds(picked) -> None:
     chosen = _checked(picked)
@@ -333,7 +334,7 @@ def test_some_values_at_the_ends_of_their_bounds(picked) -> None:
     Day(chosen).live()
 
 
-@settings(max_examples=25, deadline=None)
+@costly()
 @given(picked=st.lists(st.sampled_from(CHANGES), max_size=8), then=st.lists(st.sampled_from(CHANGES), max_size=8))
 def test_a_market_continues_after_any_change_of_policy(picked, then) -> None:
     before, after = _checked(picked), _checked(then)

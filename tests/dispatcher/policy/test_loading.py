@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 import tomli_w
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -93,7 +93,6 @@ WEIRD = st.sampled_from(
 )
 
 
-@settings(max_examples=60, deadline=None)
 @given(path=st.sampled_from(list(paths_of(policy_pb.Policy.DESCRIPTOR))), value=WEIRD)
 def test_a_policy_file_with_any_value_is_read_or_refused(path, value) -> None:
     document: dict[str, Any] = {"extends": "plain"}

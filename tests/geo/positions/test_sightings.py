@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.positions.presence import Reach, Sightings, first_possible_us, without_outliers
@@ -49,7 +49,6 @@ def test_a_single_wrong_position_does_not_count() -> None:
     assert first_s(without_outliers(stray, REACH), 215, 900) < first_s(stray, 215, 900)
 
 
-@settings(max_examples=80, deadline=None)
 @given(rows=ROWS, from_s=st.integers(0, 2_000), until_s=st.integers(0, 2_000))
 def test_no_time_before_the_first_possible_one_is_possible(rows, from_s, until_s) -> None:
     found_s = first_s(seen(*rows), from_s, max(from_s, until_s))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.travel.fitting import interquartile_ratio
@@ -17,7 +17,6 @@ def test_equal_rows_have_their_common_ratio() -> None:
         assert interquartile_ratio(np.full(rows, 6.0), np.full(rows, 4.0)) == pytest.approx(1.5)
 
 
-@settings(max_examples=50, deadline=None)
 @given(
     correct=st.lists(st.tuples(st.floats(0.5, 2.0), st.floats(1.0, 1e4)), min_size=3, max_size=40),
     outliers=st.lists(st.tuples(VALUES, VALUES), max_size=20),

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.zones.documents import MAX_BYTES, MAX_NAMED, ZoneError, read_document
@@ -100,7 +100,6 @@ WRONG: dict[str, Any] = {
 }
 
 
-@settings(max_examples=40, deadline=None)
 @given(st.lists(st.sampled_from(["", *WRONG]), min_size=1, max_size=40))
 def test_one_error_names_every_faulty_feature_up_to_twenty(kinds: list[str]) -> None:
     features = [WRONG[kind] if kind else STATION for kind in kinds]

@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 import pytest
 import shapely
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from shapely.geometry import shape
 
@@ -114,7 +114,6 @@ GEOMETRY_MEMBERS, PROPERTIES = ("coordinates", "type"), ("name", "rule", "class"
 
 
 @given(VALUES, st.sampled_from(["geometry", "properties", *GEOMETRY_MEMBERS, *PROPERTIES]))
-@settings(max_examples=100)
 def test_any_value_of_any_member_is_read_or_refused(value: Any, place: str) -> None:
     feature = square(1, 1, 1, name="odd", rule="no_entry")
     if place in GEOMETRY_MEMBERS + PROPERTIES:
@@ -139,7 +138,6 @@ ANY_NUMBER = {
 
 
 @given(NUMBERS, st.sampled_from(list(ANY_NUMBER.values())))
-@settings(max_examples=200)
 def test_a_document_is_read_if_all_its_numbers_are_finite(number: str, text: str) -> None:
     """Other programs would read 1e999 as infinity, and write it as a word that JSON does not have."""
     if math.isfinite(float(number)):
@@ -177,7 +175,6 @@ def polygon_features(draw: st.DrawFn) -> list[dict]:
 
 
 @given(polygon_features(), st.lists(st.tuples(st.floats(-90, 90), st.floats(-180, 180)), min_size=1, max_size=30))
-@settings(max_examples=100, deadline=None)
 def test_look_ups_of_one_point_and_of_many_agree_with_the_polygons(features: list[dict], points: list) -> None:
     drawn = [shape(feature["geometry"]) for feature in features]
     if not all(polygon.is_valid for polygon in drawn):

@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.zones.documents import ZoneError
@@ -31,7 +31,6 @@ def box(west: float, south: float, east: float, north: float, steps: int = 1) ->
     return [[lng if -180 <= lng <= 180 else lng - 360 * np.sign(lng), lat] for lng, lat in [*ring, ring[0]]]
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     west=st.integers(-179, 178),
     width=st.integers(1, 29),

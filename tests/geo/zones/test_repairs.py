@@ -6,7 +6,7 @@ import math
 
 import pytest
 import shapely
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.zones.documents import ZoneError
@@ -45,7 +45,6 @@ def test_an_outer_ring_inside_another_is_refused_with_advice() -> None:
         zones_from_geojson(collection(feature(*CHANGES["a shell in a shell"])))
 
 
-@settings(max_examples=60, deadline=None)
 @given(corners=st.lists(st.tuples(st.integers(0, 6), st.integers(0, 6)), min_size=4, max_size=9))
 def test_a_repair_changes_the_area_by_less_than_a_ten_thousandth(corners: list[tuple[int, int]]) -> None:
     """Any ring on a small grid is valid, repaired within the bound, or refused."""

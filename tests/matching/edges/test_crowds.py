@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from load_tests.benchmarks.generated_rounds import rides
@@ -25,7 +25,6 @@ def concert(jobs: int = 300, couriers: int = 900, candidates_per_job: int = 20) 
     return replace(problem, jobs=here, max_reach_s=3_000.0, budget_s=1_000.0)
 
 
-@settings(max_examples=50, deadline=None)
 @given(
     seed=st.integers(0, 10**6),
     jobs=st.integers(1, 120),

@@ -6,16 +6,17 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.solve.candidates import eligible_pairs
 from tests.matching.problems import random_problem
 from tests.matching.route_oracle import disagreements
+from tests.sizes import costly
 from tests.support.rounds.long_routes import long_routes
 
 
-@settings(max_examples=25, deadline=None, derandomize=True)
+@costly()
 @given(st.integers(0, 2**32 - 1))
 def test_a_round_finds_the_cheapest_feasible_route_of_every_pair(seed: int) -> None:
     problem = long_routes(seed)

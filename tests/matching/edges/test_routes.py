@@ -7,7 +7,7 @@ from itertools import permutations
 
 import numpy as np
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from matching.edges.costs import route_terms
@@ -26,7 +26,6 @@ def shared_problem(
     return under_way(random_problem(seed, jobs, couriers, sharing=sharing, **changes), seed)
 
 
-@settings(max_examples=40, deadline=None)
 @given(SEEDS, st.booleans())
 def test_every_route_passes_the_plan_check_with_the_same_times(seed, keep) -> None:
     problem = shared_problem(seed, keep_promises=keep)
@@ -43,7 +42,6 @@ def test_every_route_passes_the_plan_check_with_the_same_times(seed, keep) -> No
         assert checked.served_s == pytest.approx(moment)
 
 
-@settings(max_examples=25, deadline=None)
 @given(SEEDS, st.sampled_from([Insertion.APPEND, Insertion.INSERT, Insertion.REORDER]))
 def test_no_allowed_order_is_cheaper_than_the_chosen_route(seed, insertion) -> None:
     problem = shared_problem(seed, 3, 4, sharing=replace(SHARED, jobs_per_offer=1, insertion=insertion))

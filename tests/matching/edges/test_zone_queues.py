@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from scipy.sparse import csr_array
 from scipy.sparse.csgraph import maximum_bipartite_matching
@@ -19,7 +19,6 @@ from tests.support.rounds.oracle import Oracle
 SEEDS = st.integers(0, 10**6)
 
 
-@settings(max_examples=40, deadline=None)
 @given(SEEDS, st.sampled_from(SHARED), st.integers(1, 4))
 def test_the_first_in_the_queue_who_can_serve_its_jobs_are_candidates(seed, sharing, zones) -> None:
     problem = generated_round(seed, 8, sharing)

@@ -9,7 +9,7 @@ from collections import Counter
 from dataclasses import replace
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.filters.registry import EligibilityFilter
@@ -45,7 +45,6 @@ def removed_by_oracle(problem: Problem, oracle: Oracle, job: int) -> Counter[Eli
     return found
 
 
-@settings(max_examples=60, deadline=None)
 @given(SEEDS)
 def test_a_job_with_a_feasible_courier_has_a_candidate_and_all_candidates_are_feasible(seed) -> None:
     problem = generated_round(seed, 12)
@@ -60,7 +59,6 @@ def test_a_job_with_a_feasible_courier_has_a_candidate_and_all_candidates_are_fe
             assert now[found].any() == now[feasible].any()
 
 
-@settings(max_examples=60, deadline=None)
 @given(SEEDS)
 def test_the_nearest_eligible_couriers_are_candidates(seed) -> None:
     problem = all_free_now(without_queues(generated_round(seed, 12, ALONE)))
@@ -88,7 +86,6 @@ def with_reserved_jobs(problem: Problem, seed: int) -> Problem:
     return replace(problem, couriers=reserved)
 
 
-@settings(max_examples=60, deadline=None)
 @given(SEEDS, st.sampled_from(SHARED))
 def test_couriers_who_would_be_late_for_a_reserved_job_are_no_candidates(seed, sharing) -> None:
     problem = with_reserved_jobs(without_queues(generated_round(seed, 12, sharing)), seed)
@@ -100,7 +97,6 @@ def test_couriers_who_would_be_late_for_a_reserved_job_are_no_candidates(seed, s
             assert removed == removed_by_oracle(problem, oracle, job)
 
 
-@settings(max_examples=60, deadline=None)
 @given(SEEDS, st.sampled_from(SHARED))
 def test_every_courier_is_a_candidate_or_counts_for_the_filter_that_removes_them(seed, sharing) -> None:
     problem = without_queues(generated_round(seed, 12, sharing))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.deterministic_time import DeterministicTime
@@ -17,7 +17,6 @@ from tests.matching.problems import SHARED, random_problem
 SEEDS = st.integers(0, 10**6)
 
 
-@settings(max_examples=30, deadline=None)
 @given(SEEDS, st.integers(1, 4), st.booleans())
 def test_parts_solved_separately_cost_the_same_as_the_whole(seed, count, share) -> None:
     problem = random_problem(seed, 25, 25, max_reach_s=150.0, sharing=SHARED if share else Sharing())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from load_tests.benchmarks.bundle import reference_cost
@@ -18,11 +18,12 @@ from matching.solve.candidates import eligible_pairs
 from matching.solve.choice import Choice, choose
 from matching.solve.round import solve, unmatched_penalty
 from tests.matching.problems import SHARED, random_problem, under_way
+from tests.sizes import costly
 
 SEEDS = st.integers(0, 10**6)
 
 
-@settings(max_examples=25, deadline=None)
+@costly()
 @given(SEEDS, st.sampled_from([0.0, 0.01, 0.02, 0.05, 100.0]))
 def test_at_any_work_limit_the_optimum_lies_between_the_bound_and_the_choice(seed, limit_s) -> None:
     problem = random_problem(seed, 14, 6, sharing=SHARED)
@@ -41,7 +42,7 @@ def test_at_any_work_limit_the_optimum_lies_between_the_bound_and_the_choice(see
     assert limit_s < 100 or cost(found) <= optimum + 1
 
 
-@settings(max_examples=20, deadline=None)
+@costly()
 @given(SEEDS, st.integers(1, 12), st.integers(1, 3), st.sampled_from([0.02, 0.1, 0.5]))
 def test_a_large_round_with_plans_and_later_loads_is_no_worse_than_single_jobs(seed, couriers, loads, budget_s) -> None:
     sharing = replace(SHARED, lookahead_loads=loads)

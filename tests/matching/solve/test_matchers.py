@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 from scipy.optimize import linear_sum_assignment
 
@@ -14,6 +14,7 @@ from matching.problem import MISSING, Insertion, Problem, Solver
 from matching.solve.matchers import ACCEPTED, MatchingProblem, Route, assignment_of, best_routes
 from matching.solve.round import solve
 from tests.matching.problems import SHARED, random_problem, under_way
+from tests.sizes import costly
 from tests.support.rounds.oracle import Oracle
 
 SEEDS = st.integers(0, 10**6)
@@ -25,7 +26,7 @@ def with_plans(seed: int, **changes: object) -> Problem:
 
 
 @pytest.mark.parametrize("solver", Solver)
-@settings(max_examples=10, deadline=None)
+@costly()
 @given(SEEDS, st.sampled_from([0, 1, 2]))
 def test_the_built_in_matcher_gives_the_assignment_of_a_round_without_a_matcher(solver, seed, loads) -> None:
     sharing = replace(BUNDLES, lookahead_loads=loads)
@@ -36,7 +37,7 @@ def test_the_built_in_matcher_gives_the_assignment_of_a_round_without_a_matcher(
         assert np.array_equal(getattr(found, name), getattr(expected, name)), name
 
 
-@settings(max_examples=12, deadline=None)
+@costly()
 @given(SEEDS, st.booleans())
 def test_a_pair_is_accepted_exactly_if_it_is_eligible_even_beyond_the_nearest_couriers(seed, has_plans) -> None:
     problem = with_plans(seed) if has_plans else random_problem(seed, 6, 8)
@@ -53,7 +54,6 @@ def test_a_pair_is_accepted_exactly_if_it_is_eligible_even_beyond_the_nearest_co
         assert (np.diff(found.candidates.job) >= 0).all()
 
 
-@settings(max_examples=25, deadline=None)
 @given(SEEDS)
 def test_a_route_keeps_the_order_of_stops_that_the_matcher_chose(seed) -> None:
     problem = with_plans(seed)
@@ -67,7 +67,6 @@ def test_a_route_keeps_the_order_of_stops_that_the_matcher_chose(seed) -> None:
     assert found.candidates.routes.of(found.edge[job])[1] == pytest.approx(costliest.served)
 
 
-@settings(max_examples=25, deadline=None)
 @given(SEEDS)
 def test_the_built_in_matcher_finds_the_least_total_of_other_costs(seed) -> None:
     shown = MatchingProblem(random_problem(seed, 8, 6))
@@ -85,7 +84,6 @@ ITEMS = LISTS | st.tuples(NUMBERS, NUMBERS) | st.builds(Route, NUMBERS, LISTS, L
 ANY = MatchingProblem(with_plans(5))
 
 
-@settings(max_examples=300, deadline=None)
 @given(st.lists(ITEMS, max_size=4) | NUMBERS | st.dictionaries(st.integers(-1, 7), NUMBERS, max_size=3))
 def test_any_result_is_refused_with_a_reason_or_gives_each_courier_one_edge(result) -> None:
     try:

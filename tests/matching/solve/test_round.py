@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from scipy.optimize import linear_sum_assignment
 
@@ -21,7 +21,6 @@ from tests.matching.problems import random_problem
 SIZES = st.tuples(st.integers(0, 10**6), st.integers(0, 25), st.integers(0, 25))
 
 
-@settings(max_examples=60, deadline=None)
 @given(SIZES)
 def test_the_min_cost_flow_equals_the_optimum_of_a_dense_solver(size) -> None:
     problem = random_problem(*size)
@@ -36,7 +35,6 @@ def test_the_min_cost_flow_equals_the_optimum_of_a_dense_solver(size) -> None:
 
 
 @pytest.mark.parametrize("solver", Solver)
-@settings(max_examples=40, deadline=None)
 @given(SIZES)
 def test_each_courier_is_chosen_at_most_once_and_only_from_the_candidates(solver, size) -> None:
     problem = random_problem(*size, solver=solver)
@@ -51,7 +49,6 @@ def test_each_courier_is_chosen_at_most_once_and_only_from_the_candidates(solver
         assert assignment.candidates.terms[edge].sum() == assignment.cost[job]
 
 
-@settings(max_examples=40, deadline=None)
 @given(SIZES)
 def test_a_couriers_price_is_the_saving_from_one_more_equal_courier(size) -> None:
     problem = random_problem(*size)
@@ -67,7 +64,6 @@ def test_a_couriers_price_is_the_saving_from_one_more_equal_courier(size) -> Non
         assert assignment.cost.sum() - cost.sum() == assignment.price[courier]
 
 
-@settings(max_examples=30, deadline=None)
 @given(SIZES)
 def test_the_same_problem_gives_the_same_answer_and_digest(size) -> None:
     first, second = solve(random_problem(*size)), solve(random_problem(*size))

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.edges.costs import LIMIT, unmatched_cost
@@ -64,7 +64,6 @@ def unmatched_with_free_candidates(problem: Problem, assignment: Assignment) -> 
     ]
 
 
-@settings(max_examples=80, deadline=None)
 @given(SEEDS, WEIGHTS, AGES, SHARINGS, st.booleans())
 def test_no_job_stays_unmatched_while_one_of_its_candidates_is_free(seed, weights, age_s, sharing, with_plans) -> None:
     problem = aged(random_problem(seed, 8, 8, weights=weights, sharing=sharing), age_s)
@@ -73,7 +72,6 @@ def test_no_job_stays_unmatched_while_one_of_its_candidates_is_free(seed, weight
     assert unmatched_with_free_candidates(problem, solve(problem)) == []
 
 
-@settings(max_examples=80, deadline=None)
 @given(SEEDS, st.sampled_from(crowded.SHARED[1:4]))
 def test_a_job_that_an_idle_courier_can_take_has_a_candidate_better_than_waiting(seed, sharing) -> None:
     """Also if many nearer couriers could take it only at the expense of those whom they serve."""
@@ -89,7 +87,6 @@ def test_a_job_that_an_idle_courier_can_take_has_a_candidate_better_than_waiting
             assert better[candidates.job == job].any()
 
 
-@settings(max_examples=30, deadline=None)
 @given(SEEDS, WEIGHTS, AGES)
 def test_the_unmatched_penalty_is_at_least_the_policys_cost_and_above_every_pair(seed, weights, age_s) -> None:
     problem = aged(random_problem(seed, 12, 8, weights=weights), age_s)
@@ -106,7 +103,6 @@ def test_usual_weights_do_not_raise_the_unmatched_penalty() -> None:
     assert unmatched_penalty(problem, candidates).tolist() == unmatched_cost(problem).tolist()
 
 
-@settings(max_examples=20, deadline=None)
 @given(SEEDS)
 def test_busy_couriers_do_not_raise_the_unmatched_penalty(seed) -> None:
     dear = Weights(
@@ -120,7 +116,6 @@ def test_busy_couriers_do_not_raise_the_unmatched_penalty(seed) -> None:
     assert unmatched_penalty(problem, candidates).tolist() == unmatched_cost(problem).tolist()
 
 
-@settings(max_examples=20, deadline=None)
 @given(SEEDS)
 def test_jobs_that_an_interrupted_selection_leaves_are_still_matched(seed) -> None:
     """An empty selection simulates one that was interrupted."""

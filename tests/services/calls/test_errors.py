@@ -8,7 +8,7 @@ from typing import Any
 
 import grpc
 from google.rpc import error_details_pb2, status_pb2
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import errors as dispatch_errors
@@ -46,7 +46,6 @@ def test_every_kind_of_error_has_its_code() -> None:
     assert set(KINDS) == set(errors._CODES)
 
 
-@settings(max_examples=60, deadline=None)
 @given(st.lists(refusals(), min_size=1, max_size=5))
 def test_a_client_receives_every_refusal_complete(refused: list[status_pb2.Status]) -> None:
     async def exchange() -> None:

@@ -7,7 +7,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 from typer.testing import CliRunner, Result
 
@@ -33,7 +33,6 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(init, "_has_terminal", lambda: True)
 
 
-@settings(max_examples=15)
 @given(
     city=st.text(min_size=1, max_size=80).filter(str.isprintable),
     currency=st.sampled_from(sorted(DIGITS)),

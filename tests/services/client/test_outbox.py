@@ -7,12 +7,13 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from gig.v1 import courier_service_pb2 as pb
 from services.client import LimitReached
 from services.client.outbox import MAX_WAITING, Entry, Message, Outbox, OutboxFile, State
+from tests.sizes import costly
 
 OFFLINE = pb.ConnectRequest(go_offline=pb.GoOffline())
 
@@ -71,7 +72,7 @@ def test_a_postponed_report_holds_up_only_its_job_and_the_end_of_the_shift() -> 
         outbox.remove(entry)
 
 
-@settings(max_examples=25, deadline=None)
+@costly()
 @given(
     reports=st.lists(st.builds(step, st.sampled_from("ab")) | st.builds(photo, st.sampled_from("ab")), max_size=6),
     mishaps=st.lists(st.sampled_from(["none", "postponed", "request lost", "response lost"]), max_size=8),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from prometheus_client import CollectorRegistry
 
@@ -71,7 +71,6 @@ def test_every_wait_limit_is_well_below_the_usual_deadline_of_a_client() -> None
     assert all(width.wait_limit_s <= USUAL_DEADLINE_S / 2 for width in WIDTHS.values())
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     st.lists(st.tuples(st.sampled_from("abcd"), st.sampled_from(["ends", "cancelled", "released"])), max_size=30),
     st.sampled_from([0.0, WAIT_LIMIT_S]),

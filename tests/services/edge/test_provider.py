@@ -13,7 +13,7 @@ from typing import Any
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher.core.errors import MarketUnavailable, NoCaller
@@ -185,7 +185,6 @@ def test_a_wrong_setting_is_refused_by_its_name(flags, message) -> None:
 
 
 @given(subject=st.text(min_size=1, max_size=255) | st.text("aZ5._:@-|", min_size=1, max_size=140))
-@settings(max_examples=60)
 @example("erased-0123456789abcdef")
 @example("\ud800")
 @example("ann\n")
@@ -220,7 +219,6 @@ FORMS = (
     names=st.lists(st.sampled_from([*ROLES, "admin", "Operator", "other/operator"]), max_size=4),
     form=st.sampled_from(FORMS),
 )
-@settings(max_examples=60)
 def test_roles_are_found_at_any_path_and_in_any_form(path, names, form) -> None:
     claims: Any = form(names)
     for name in reversed(path):

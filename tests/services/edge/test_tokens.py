@@ -16,7 +16,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric.rsa import generate_private_key
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dispatcher.core.errors import NoCaller
@@ -106,7 +106,6 @@ def signed(content: dict[str, Any]) -> str:
 VALID = {"sub": "ann", "role": "client", "aud": "gig-dispatch", "exp": 4_000_000_000}
 
 
-@settings(max_examples=60, deadline=None)
 @given(name=st.sampled_from(["exp", "nbf", "iat", "role", "sub"]), value=ABSURD)
 async def test_an_invalid_claim_is_refused_by_its_name(tokens, name, value) -> None:
     assume(not (name == "sub" and isinstance(value, str) and value))

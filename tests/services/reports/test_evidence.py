@@ -6,7 +6,7 @@ from collections import Counter
 from datetime import date, datetime, timedelta
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -24,6 +24,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.reports.files import file_of
 from services.reports.request import Kind, Status
 from tests.services.reports.markets import PARIS, Calendar, busy_log, report
+from tests.sizes import costly
 from tests.support.market.operations import restrict
 
 FIRST = date(2023, 11, 15)
@@ -37,7 +38,7 @@ SHIFTS = st.lists(
 )
 
 
-@settings(max_examples=30, deadline=None)
+@costly()
 @given(shifts=SHIFTS, data=st.data())
 def test_a_period_has_the_hours_days_and_pay_of_its_local_days(shifts, data) -> None:
     market, now = Calendar(), datetime(2023, 11, 15, tzinfo=PARIS).timestamp()
@@ -67,7 +68,7 @@ def test_a_period_has_the_hours_days_and_pay_of_its_local_days(shifts, data) -> 
     assert figures.total.income == paid
 
 
-@settings(max_examples=10, deadline=None)
+@costly()
 @given(start=st.integers(0, 6), length=st.integers(14, 24))
 def test_a_steady_worker_has_the_same_weekly_hours_in_every_period(start: int, length: int) -> None:
     market = Calendar()
@@ -79,7 +80,6 @@ def test_a_steady_worker_has_the_same_weekly_hours_in_every_period(start: int, l
     assert (figures.total.weekly_hours, figures.head_counts["activity"][0].labels) == (40, ["activity_3"])
 
 
-@settings(max_examples=10, deadline=None)
 @given(before=st.integers(1, 5), after=st.integers(1, 5), since=st.sampled_from([None, date(2023, 11, 16)]))
 def test_a_change_that_leaves_the_floor_as_it_is_has_no_winners_and_no_losers(before, after, since) -> None:
     market, crew = Calendar(), [f"courier-{number}" for number in range(10)]
@@ -154,7 +154,7 @@ def test_only_the_sanctions_of_couriers_count() -> None:
     assert counts["lockouts"] == {"under_72h": 1}
 
 
-@settings(max_examples=6, deadline=None)
+@costly()
 @given(data=st.data(), share=st.floats(0, 1), gone=st.booleans(), kind=st.sampled_from(Kind))
 def test_erasure_and_retention_change_neither_the_hash_nor_a_figure(data, share, gone, kind) -> None:
     log = [copied(event) for event in busy_log()]

@@ -8,7 +8,7 @@ from datetime import date
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -19,6 +19,7 @@ from services.reports.figures import pooled
 from services.reports.files import file_of
 from services.reports.request import Kind
 from tests.services.reports.markets import Calendar, busy_log, report
+from tests.sizes import costly
 from tests.support.kit import north
 
 
@@ -40,7 +41,7 @@ def groups_in(data: Any) -> Iterator[dict[str, Any]]:
         yield from groups_in(inner)
 
 
-@settings(max_examples=12, deadline=None)
+@costly()
 @given(
     st.lists(
         st.tuples(st.integers(1, 12), st.sampled_from(["EMPLOYEE", "MEMBER"]), st.sampled_from([1, 1, 0])),
@@ -73,7 +74,7 @@ def test_only_the_operator_reads_the_outcomes_and_times_of_a_few_contests_and_re
     assert (bool(full.counts["reviews"]), public.counts["reviews"]) == (True, {})
 
 
-@settings(max_examples=12, deadline=None)
+@costly()
 @given(st.integers(1, 12))
 def test_no_public_pay_line_is_that_of_a_few_people_and_the_lines_still_add_up(adjusted: int) -> None:
     market, names = Calendar(), [f"rider-{number}" for number in range(12)]

@@ -14,7 +14,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from hypothesis import HealthCheck, example, given, settings
+from hypothesis import HealthCheck, example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -31,6 +31,7 @@ from gig.v1 import job_pb2, months_pb2
 from services.client import AsyncOperatorClient, AsyncRiderClient, CallError
 from services.worker.methods import months
 from tests.services.served.test_held_money import decide
+from tests.sizes import costly
 from tests.support.broken import HandClock
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, spec
@@ -173,7 +174,7 @@ async def settled_periods(coop: Coop) -> set[tuple[Any, ...]]:
     }
 
 
-@settings(max_examples=10, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@costly(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(on_account=st.sampled_from(["true", "true", "false"]), steps=st.lists(STEPS, min_size=8, max_size=16))
 @example(
     on_account="true",

@@ -10,7 +10,7 @@ from datetime import date, datetime, time
 from zoneinfo import ZoneInfo
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS
 
@@ -180,7 +180,6 @@ def test_a_file_that_cannot_be_used_says_what_to_do(content, advice) -> None:
 
 
 @given(st.sampled_from([as_csv, as_xlsx]).map(lambda write: write([["address", "cash"], ["x", 1]])), st.data())
-@settings(max_examples=40)
 def test_a_damaged_file_gives_orders_or_an_error_about_the_file(content, data) -> None:
     at = int(data.draw(st.floats(0, 1)) * len(content))
     with suppress(InvalidField):

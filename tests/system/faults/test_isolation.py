@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -29,12 +29,13 @@ from services.worker.failures import Loop
 from services.worker.streams import messages
 from services.worker.streams.watches import JobWatches
 from services.worker.views.attention import rare_items
+from tests.sizes import costly
 from tests.support.broken import COURIERS, JOBS, ZONES, BrokenMarket, breaking, broken_market
 from tests.support.kit import spec
 
 OFFERED, QUEUED, EXPIRED = job_pb2.JOB_STATE_OFFERED, job_pb2.JOB_STATE_QUEUED, job_pb2.JOB_STATE_EXPIRED
 ALL_JOBS = {f"j{number}" for number in range(JOBS)}
-EXAMPLES = settings(max_examples=12, deadline=None, suppress_health_check=list(HealthCheck))
+EXAMPLES = costly(suppress_health_check=list(HealthCheck))
 BAD_JOBS = st.sets(st.integers(0, JOBS - 1), max_size=2)
 BAD_COURIERS = st.sets(st.integers(0, COURIERS - 1), max_size=2)
 

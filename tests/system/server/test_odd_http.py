@@ -6,7 +6,7 @@ import asyncio
 import socket
 from http.client import HTTPResponse
 
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from load_tests.load.processes.server import ServerProcess
@@ -83,7 +83,6 @@ class Connection:
 async def test_no_path_and_no_header_causes_an_error_of_the_server(server: ServerProcess) -> None:
     connection = Connection(server.http_port)
 
-    @settings(max_examples=300)
     @example(("GET", "/", {"Expect": "\x80"}))
     @example(("GET", "/metrics", {"Accept": "application/openmetrics-text;version=x"}))
     @given(requests)

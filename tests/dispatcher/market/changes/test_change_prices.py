@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -15,6 +15,7 @@ from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import WAITING
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
+from tests.sizes import costly
 from tests.support.kit import HERE, Bench, north, place_at, stop
 from tests.support.market.changes import accept, answer, dropoff, quote, riding, state_of
 from tests.support.market.operations import BY
@@ -66,7 +67,7 @@ def by_operator(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, 
     return amounts(bench)
 
 
-@settings(max_examples=40, deadline=None)
+@costly()
 @given(STAGES, METRES, METRES, st.floats(0.6, 0.99), st.sampled_from([1.0, 2.0]), st.sampled_from([1.0, 3.0]))
 def test_a_shorter_trip_never_costs_more(stage, ordered, corrected, share, multiplier, later) -> None:
     bench = at_stage(stage, ordered, multiplier)
@@ -79,7 +80,7 @@ def test_a_shorter_trip_never_costs_more(stage, ordered, corrected, share, multi
     assert after[0] >= min(fare, amounts(at_stage(stage, round(corrected * share) - 101, multiplier))[0])
 
 
-@settings(max_examples=40, deadline=None)
+@costly()
 @given(STAGES, METRES, st.booleans(), st.integers(-6000, 6000), st.integers(10, 6000), st.sampled_from([1.0, 2.0]))
 def test_an_operator_pays_for_an_edit_as_a_client_does(stage, metres, is_pickup, up, east, multiplier) -> None:
     kind = PICKUP if is_pickup and stage in ("waiting", "en route") else DROPOFF

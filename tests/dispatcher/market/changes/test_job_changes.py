@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -371,7 +371,6 @@ STEPS = st.one_of(
 )
 
 
-@settings(max_examples=60, deadline=None)
 @given(chosen=st.sampled_from(["plain", "shared"]), steps=st.lists(STEPS, max_size=8))
 def test_after_any_changes_the_plan_is_valid_and_the_log_rebuilds_the_market(chosen, steps) -> None:
     bench = Bench(policy.load(chosen))

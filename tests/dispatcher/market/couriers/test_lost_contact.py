@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -167,7 +167,6 @@ def test_a_policy_that_ends_a_job_before_its_task_opens_is_refused() -> None:
     assert lost_contact_rule(chosen(task_after={"seconds": 7200})).end_after_us == 7200 * SECOND
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     preset=st.sampled_from(["plain", "shared", "nyc-tlc", "prop22", "city"]),
     fault=FAULTS,
@@ -218,7 +217,6 @@ ACTIONS = st.lists(
 )
 
 
-@settings(max_examples=80, deadline=None)
 @given(actions=ACTIONS, jobs=st.integers(1, 3), picked=st.integers(1, 3))
 def test_a_job_ends_exactly_at_the_deadline_after_lost_contact(actions, jobs, picked) -> None:
     bench = Bench(policy.load("shared"))

@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from operator import sub
 
-from hypothesis import settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, run_state_machine_as_test
 
 from dispatcher.core import commands
@@ -23,6 +22,7 @@ from dispatcher.market.job_model.stops import FIRST, is_open, key_of, keys_of, s
 from dispatcher.money.ledger_check import LedgerCheck
 from gig.v1 import events_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from tests.sizes import Size, costly
 from tests.support.kit import Bench
 
 PSEUDONYM = "erased-0123456789abcdef"
@@ -51,13 +51,12 @@ class Model(RuleBasedStateMachine):
         self.checked = 0
 
     @classmethod
-    def run(cls, examples: int, steps: int, must_reach: Collection[str]) -> None:
-        """Run the model. It fails if no example gets to one of ``must_reach``, because it would prove nothing there."""
+    def run(cls, size: Size, steps: int, must_reach: Collection[str]) -> None:
+        """Run the model. A full run must get to each of ``must_reach``, because it would else prove nothing there."""
         reached = Counter[str]()
-        run_state_machine_as_test(
-            lambda: cls(reached), settings=settings(max_examples=examples, stateful_step_count=steps)
-        )
-        assert [name for name in must_reach if not reached[name]] == []
+        run_state_machine_as_test(lambda: cls(reached), settings=costly(stateful_step_count=steps))
+        if size.is_full:
+            assert [name for name in must_reach if not reached[name]] == []
 
     def _try(self, command: commands.Command) -> bool:
         """Return whether the market accepts a command."""

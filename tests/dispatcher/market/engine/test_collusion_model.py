@@ -252,8 +252,8 @@ class Collusion(Model):
         super().teardown()
 
 
-def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floor() -> None:
-    Collusion.run(30, 15, ("job_picked_up", "review_opened"))
+def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floor(size) -> None:
+    Collusion.run(size, 15, ("job_picked_up", "review_opened"))
 
 
 @pytest.mark.parametrize("preset", PRESETS)

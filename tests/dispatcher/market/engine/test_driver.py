@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -191,7 +191,6 @@ def _courier_with_offer(bench: Bench) -> str:
     st.lists(st.tuples(st.sampled_from(sorted(ACTIONS)), st.integers(0, 900)), max_size=12),
     st.floats(0, 1, exclude_max=True),
 )
-@settings(max_examples=60)
 def test_nothing_is_due_while_the_driver_is_idle(script: list[tuple[str, int]], share: float) -> None:
     chosen = policy.load("city")
     # Shorter than the time between two checks of all couriers, which end every idle period.
@@ -216,7 +215,6 @@ def test_nothing_is_due_while_the_driver_is_idle(script: list[tuple[str, int]], 
     st.sampled_from([1, 3600]),
     st.booleans(),
 )
-@settings(max_examples=40)
 def test_nothing_is_due_while_the_market_is_quiet(actions: list[tuple[str, int]], window_s: int, queues: bool) -> None:
     chosen = policy.load("plain")
     chosen.matching.batch_window.FromSeconds(window_s)

@@ -8,7 +8,7 @@ import pytest
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -17,6 +17,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
+from tests.sizes import costly
 from tests.support.kit import HERE, Bench, spec
 
 SECONDS = st.sampled_from(
@@ -85,7 +86,7 @@ def _live_on(bench: Bench) -> None:
 
 @pytest.mark.parametrize("name", POLICIES)
 @given(data=st.data())
-@settings(max_examples=12, deadline=None)
+@costly()
 def test_any_times_of_jobs_and_couriers_are_folded_and_matched(name: str, data: st.DataObject) -> None:
     def change(message: Message) -> None:
         for inner in _times(message):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -86,7 +86,6 @@ def test_a_market_keeps_its_secret() -> None:
     assert Market.restore(bench.market.snapshot()).snapshot().secret == before
 
 
-@settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(IDS), st.sampled_from(IDS), st.booleans()), max_size=12))
 def test_each_call_has_one_effect_for_its_caller(calls) -> None:
     """Callers with similar ids place and cancel jobs. Each call has exactly one effect."""

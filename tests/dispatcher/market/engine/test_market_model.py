@@ -376,8 +376,8 @@ class MarketModel(RushRules, SeriesRules):
         self.check_erasure("courier-0")
 
 
-def test_no_sequence_of_actions_breaks_an_invariant():
-    MarketModel.run(examples=25, steps=30, must_reach=("change_answered", "job of a series", "job_picked_up"))
+def test_no_sequence_of_actions_breaks_an_invariant(size):
+    MarketModel.run(size, steps=30, must_reach=("change_answered", "job of a series", "job_picked_up"))
 
 
 def test_the_model_reaches_each_outcome_of_a_change():

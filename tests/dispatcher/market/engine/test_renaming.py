@@ -6,7 +6,7 @@ import contextlib
 from dataclasses import dataclass, field
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -190,7 +190,6 @@ def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
     return [events_pb.Event.FromString(event.SerializeToString()) for event in log]
 
 
-@settings(max_examples=60, deadline=None)
 @given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=25))
 @example(
     "corp",
@@ -234,7 +233,6 @@ def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(per
     assert kept.to_json() == measures.to_json()
 
 
-@settings(max_examples=30, deadline=None)
 @given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=20))
 def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps) -> None:
     real = Script(person, person)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -17,6 +17,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.caller import Caller
 from services.worker.streams.sessions import resume_token, session_id_of
+from tests.sizes import costly
 from tests.support.kit import Bench, call_by
 
 # The characters that the contract allows: letters, digits and . _ : @ -
@@ -81,7 +82,7 @@ def about(bench: Bench, client_id: str) -> tuple[object, ...]:
     return bench.job(client_id).SerializeToString(deterministic=True), len(reviews), given
 
 
-@settings(max_examples=40, deadline=None)
+@costly()
 @given(
     st.lists(ids.filter(lambda name: name != "corp:eve"), min_size=2, max_size=4, unique=True),
     st.lists(st.tuples(st.sampled_from(ACTS), st.integers(0, 3), st.integers(0, 3), ids), max_size=10),
@@ -107,7 +108,6 @@ def test_actions_of_one_person_do_not_change_others(clients, acts) -> None:
             done.add((act, actor, number))
 
 
-@settings(max_examples=40)
 @given(st.lists(ids, max_size=4), ids)
 def test_exactly_the_named_people_count_as_deciders(names: list[str], other: str) -> None:
     for record in (pb.Review(), pb.Decision(), rating_pb.StandingChange()):
@@ -116,14 +116,12 @@ def test_exactly_the_named_people_count_as_deciders(names: list[str], other: str
         assert (other in deciders(record)) == (other in names)
 
 
-@settings(max_examples=60)
 @given(ids, st.sampled_from(("client", "courier", "operator")), ids, st.sampled_from(("client", "courier")))
 def test_a_rate_limit_counts_each_caller_separately(one: str, role: str, other: str, another_role: str) -> None:
     same = Caller(role, one).principal == Caller(another_role, other).principal
     assert same == ((role, one) == (another_role, other))
 
 
-@settings(max_examples=60)
 @given(ids, ids)
 def test_a_resume_token_only_works_for_its_courier(one: str, other: str) -> None:
     session_id = "a1b2"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -263,7 +263,6 @@ def test_a_spec_holds_any_list_of_stops(stops: list[job_pb2.Stop]) -> None:
 
 
 @given(STOPS, st.sampled_from(["plain", "shared"]))
-@settings(max_examples=25)
 def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[job_pb2.Stop], preset: str) -> None:
     stops[FIRST].place.CopyFrom(spec().pickup)
     bench = accepted(with_stops(order(), stops), preset)

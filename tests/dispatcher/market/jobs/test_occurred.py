@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import numpy as np
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -138,7 +138,6 @@ def steps_of(plan: list[job_pb2.PlanStop], arrive: bool) -> list[tuple[str, str]
     return found
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     preset=st.sampled_from(PRESETS),
     jobs=st.integers(1, 3),
@@ -211,7 +210,6 @@ def send(bench: Bench, waiting: list[tuple[str, str, int]]) -> None:
     waiting.clear()
 
 
-@settings(max_examples=80, deadline=None)
 @given(
     gaps=GAPS,
     claims=st.lists(st.integers(-200_000, 10_000), min_size=3, max_size=3),

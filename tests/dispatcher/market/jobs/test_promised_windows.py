@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import ceil
 
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -40,7 +40,6 @@ def keeping(model: str, presets: str, speeds: list[float], service_s: float = 0.
     return policy.checked(chosen)
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     model=st.sampled_from(MODELS),
     presets=st.sampled_from(["plain", "shared"]),
@@ -71,7 +70,6 @@ def test_the_courier_at_the_pickup_can_keep_a_window_of_the_quoted_duration(
     assert bench.state() == "OFFERED"
 
 
-@settings(max_examples=60, deadline=None)
 @given(speed=st.floats(2, 40), ends=st.tuples(DEGREES, DEGREES))
 def test_a_quoted_duration_is_the_trip_rounded_up_to_the_second(speed: float, ends: tuple[LatLng, LatLng]) -> None:
     bench = Bench(keeping("straight_line", "plain", [speed]))

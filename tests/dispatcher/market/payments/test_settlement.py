@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -55,7 +55,6 @@ def lose_contact(bench: PhoneBench) -> None:
 
 
 @given(st.floats(0.05, 0.9) | st.sampled_from([0.0, 1.0]), st.booleans())
-@settings(max_examples=15, deadline=None)
 def test_the_pay_of_a_failed_job_follows_the_distance_driven_also_across_a_restart(share: float, restart: bool) -> None:
     bench = picked_up()
     bench.drive(between(HERE, FAR, share / 2), 300)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -73,7 +73,6 @@ async def test_a_repeated_tip_returns_the_first_response_also_after_a_restart(po
     await again.stop()
 
 
-@settings(max_examples=30, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 3), st.booleans()), min_size=1, max_size=12))
 def test_every_repeated_tip_finds_its_first_event(calls: list[tuple[int, bool]]) -> None:
     bench = Bench()

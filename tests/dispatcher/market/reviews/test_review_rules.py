@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -31,7 +31,6 @@ def flag(bench: Bench, job_id: str) -> None:
     bench.do(commands.RateJob(rating=rating))
 
 
-@settings(max_examples=40, deadline=None)
 @given(client=st.sampled_from(PEOPLE), declines=st.booleans(), order=st.permutations(PEOPLE), by_name=st.booleans())
 def test_only_people_who_were_not_involved_decide(client, declines, order, by_name) -> None:
     bench = Bench()

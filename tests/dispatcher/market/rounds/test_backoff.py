@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -16,6 +16,7 @@ from dispatcher.market import Market
 from dispatcher.market.state.rounds import Exclusion, next_exclusion, wait_us
 from dispatcher.policy import document
 from gig.v1 import policy_pb2 as policy_pb
+from tests.sizes import costly
 from tests.support.kit import HERE, Bench
 
 COURIERS = ("bo", "cy", "di")
@@ -79,7 +80,6 @@ class Decliners(Bench):
             self.progress("FAILED", courier_id=courier_id)
 
 
-@settings(max_examples=60, deadline=None)
 @given(OFFERS, st.integers(1, 200))
 def test_each_wait_is_longer_than_the_one_before_up_to_the_longest(rules, times) -> None:
     waits = [wait_us(rules, time) for time in range(1, times + 2)]
@@ -92,7 +92,7 @@ def test_each_wait_is_longer_than_the_one_before_up_to_the_longest(rules, times)
     assert waits[-1] <= LONGEST_US
 
 
-@settings(max_examples=15, deadline=None)
+@costly()
 @given(OFFERS, st.sampled_from(WAYS))
 def test_the_time_between_offers_of_a_job_to_a_courier_is_the_published_wait(rules, way) -> None:
     for times in Decliners(rules).turned_down(120, way).values():

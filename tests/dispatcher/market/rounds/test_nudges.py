@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -152,7 +152,6 @@ def test_a_tick_compares_couriers_only_with_nearby_cells(monkeypatch: pytest.Mon
     places=st.lists(st.tuples(st.floats(40.70, 40.80), st.floats(-74.03, -73.93)), min_size=1, max_size=12),
     percents=st.lists(st.sampled_from([110, 150, 150, 200]), min_size=12, max_size=12),
 )
-@settings(max_examples=30, deadline=None)
 def test_the_highest_multiplier_within_reach_is_chosen_and_the_nearest_of_equals(
     places: list[tuple[float, float]], percents: list[int]
 ) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core.times import SECOND, duration, micros, timestamp
@@ -21,7 +21,6 @@ STOPS = st.lists(
 )
 
 
-@settings(max_examples=40, deadline=None)
 @given(STOPS, st.booleans())
 def test_a_round_expects_the_same_times_as_the_plan_of_the_courier(stops, picked_up) -> None:
     bench = Bench(sharing())

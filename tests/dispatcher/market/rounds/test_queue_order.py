@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -16,6 +16,7 @@ from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from tests.sizes import costly
 from tests.support.kit import LatLng, place_at
 from tests.support.market.offers import CAR_PARK, TERMINAL, Airport, queues, why
 
@@ -94,7 +95,6 @@ def offered_in_turn(bench: Airport, handicaps: dict[str, str], rounds: int) -> l
     return offered
 
 
-@settings(max_examples=60, deadline=None)
 @given(LINES)
 def test_the_first_in_line_who_can_take_the_job_gets_it_and_the_others_keep_their_places(handicaps) -> None:
     bench, names = line_of(handicaps)
@@ -109,7 +109,7 @@ def test_the_first_in_line_who_can_take_the_job_gets_it_and_the_others_keep_thei
     assert bench.line() == names
 
 
-@settings(max_examples=30, deadline=None)
+@costly()
 @given(LINES)
 def test_each_courier_in_line_without_an_offer_gets_the_reason(handicaps) -> None:
     bench, names = line_of([*handicaps, "none", "none"])
@@ -128,7 +128,6 @@ def test_each_courier_in_line_without_an_offer_gets_the_reason(handicaps) -> Non
         assert last.verified
 
 
-@settings(max_examples=40, deadline=None)
 @given(
     LINES,
     st.integers(1, 5),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -32,7 +32,6 @@ def test_a_job_that_waited_900_seconds_is_offered_if_lateness_outweighs_age() ->
     assert bench.state() == "OFFERED"
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     name=st.sampled_from(["plain", "shared", "cargo-pooled"]),
     weights=st.dictionaries(st.sampled_from(WEIGHTS), st.sampled_from([0.0, 1.0, 1000.0]) | st.floats(0, 1000)),

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.market import Market, PositionDelta
@@ -29,7 +29,6 @@ def _masters(jobs: list[frozenset[str]], extra: list[frozenset[str]]) -> list[fr
 
 
 @given(SETS, SETS)
-@settings(max_examples=80)
 def test_bit_sets_agree_with_sets_of_names(jobs: list[frozenset[str]], extra: list[frozenset[str]]) -> None:
     couriers = _masters(jobs, extra)
     columns = skill_columns(jobs, couriers)
@@ -52,7 +51,6 @@ def _bench(jobs: list[frozenset[str]], couriers: list[frozenset[str]]) -> Bench:
 
 
 @given(SETS, SETS)
-@settings(max_examples=25, deadline=None)
 def test_a_round_offers_jobs_to_couriers_with_the_skills_and_counts_the_others(
     jobs: list[frozenset[str]], extra: list[frozenset[str]]
 ) -> None:

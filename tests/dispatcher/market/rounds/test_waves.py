@@ -41,9 +41,9 @@ def test_a_wave_offers_the_job_to_the_best_free_couriers() -> None:
     assert (bench.state(), bench.job().offers_made) == ("OFFERED", 3)
 
 
-@pytest.mark.parametrize("size", [0, 1])
-def test_without_the_setting_a_job_is_offered_to_one_courier(size) -> None:
-    (offer,) = offers_by_courier(offered(size)).values()
+@pytest.mark.parametrize("wave_size", [0, 1])
+def test_without_the_setting_a_job_is_offered_to_one_courier(wave_size) -> None:
+    (offer,) = offers_by_courier(offered(wave_size)).values()
     assert (offer.courier_id, offer.wave_size, offer.sequence, list(offer.wave_offer_ids)) == ("bo", 0, 0, [])
 
 

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 from dateutil.rrule import rrulestr
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core.errors import InvalidField
@@ -80,7 +80,6 @@ STARTS = st.datetimes(datetime(9987, 1, 1), datetime(9989, 1, 1)).map(lambda at:
 
 
 @given(RULES, STARTS, st.sampled_from(ZONES), st.integers(0, 400))
-@settings(max_examples=80, deadline=None)
 def test_the_pickups_from_any_time_on_are_those_of_the_library(
     rule: str, start: datetime, name: str, days: int
 ) -> None:

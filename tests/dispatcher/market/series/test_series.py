@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from dateutil.rrule import rrule
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -150,7 +150,6 @@ def test_a_skipped_date_has_no_job() -> None:
 
 @given(st.dates(date(1, 1, 2), date(9999, 12, 30)), st.sampled_from(["skip", "skipped", "first", "until"]))
 @example(date(2199, 12, 31), "skip")
-@settings(max_examples=40, deadline=None)
 def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(day: date, where: str) -> None:
     rule, expanded, expand = "FREQ=DAILY;BYHOUR=1,7,13,19", [], rrule._iter
     bench = created(rule)
@@ -305,7 +304,6 @@ def test_a_restart_continues_the_series() -> None:
         max_size=12,
     )
 )
-@settings(max_examples=30, deadline=None)
 def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> None:
     bench = created("FREQ=DAILY")
     for step, value in steps:

@@ -6,7 +6,7 @@ import contextlib
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
@@ -14,6 +14,7 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
+from tests.sizes import costly
 from tests.support.kit import THERE, Bench
 from tests.support.market.scheduling import HOUR, at, created, jobs, local, pickups, repeated
 from tests.support.zones import collection, square
@@ -164,7 +165,7 @@ STEPS = st.one_of(
 
 
 @given(st.lists(STEPS, min_size=3, max_size=10))
-@settings(max_examples=25, deadline=None)
+@costly()
 def test_each_date_of_the_count_has_one_job_unless_its_client_skips_or_cancels_it(steps: list[tuple[str, int]]) -> None:
     bench, skipped, cancelled = created("FREQ=DAILY;COUNT=6"), set(), set()
     for step, value in steps:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -114,7 +114,6 @@ def test_every_step_is_checked_against_its_stop(steps) -> None:
     assert failed(bench) == [{"stop_distance"}] * len(steps)
 
 
-@settings(max_examples=80, deadline=None)
 @given(
     metres=st.floats(0, 20_000),
     age_s=st.integers(0, 3600),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.market.couriers import snapshot as couriers
@@ -38,7 +38,6 @@ def restored(queue: ZoneQueue) -> ZoneQueue:
     return again
 
 
-@settings(max_examples=60)
 @given(st.lists(st.integers(-1, COURIERS - 1), max_size=300))
 def test_ranks_equal_those_of_a_complete_list(moves: list[int]) -> None:
     """Steps: a courier leaves if present and joins otherwise; -1 saves and restores the queue."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -25,6 +25,7 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
 from services.calls.caller import CLIENT
 from services.worker.host.responses import Recipient, finish
+from tests.sizes import costly
 from tests.support.kit import THERE, Bench, LatLng, north, place_at
 from tests.support.market.changes import accept, answer, dropoff, quote
 from tests.support.market.operations import AGREED, BY
@@ -84,7 +85,7 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
 
 
 @given(st.sampled_from(["plain", "shared"]), HOMES, HOMES, PROBES)
-@settings(max_examples=25)
+@costly()
 def test_no_price_or_time_reveals_more_than_the_coarse_position(
     preset: str, home: LatLng, other_home: LatLng, probes: list[tuple[str, LatLng, int | None, int]]
 ) -> None:

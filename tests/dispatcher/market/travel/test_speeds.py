@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -68,7 +68,6 @@ VEHICLES = st.sampled_from([number for number in types_pb.VehicleType.values() i
 SPEEDS = st.sampled_from([1.4, 5.5]) | st.floats(0.5, 30)
 
 
-@settings(max_examples=20)
 @given(
     by_vehicle=st.dictionaries(VEHICLES, SPEEDS),
     trusted=st.booleans(),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from geo.travel.models import StraightLine
@@ -44,7 +44,6 @@ def test_circuity_and_speeds_are_estimated_from_the_trips() -> None:
     assert travel.speeds_mps[8] == pytest.approx(3.0, rel=0.06)
 
 
-@settings(max_examples=50, deadline=None)
 @given(
     rows=st.lists(st.tuples(ODD, ODD, ODD, st.integers(0, 23)), max_size=20),
     times=st.integers(1, 15),
@@ -57,7 +56,6 @@ def test_a_few_odd_rows_hardly_change_an_estimate(rows, times) -> None:
     assert max(found.speeds_mps) < 10
 
 
-@settings(max_examples=50, deadline=None)
 @given(rows=st.lists(st.tuples(ODD, ODD, ODD, st.integers(0, 23)), max_size=12), times=st.sampled_from([1, 60, 300]))
 @example(rows=[(np.inf, 1e5, np.nan, 0)], times=60)
 def test_odd_rows_alone_still_give_valid_travel_settings(rows, times) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pyarrow as pa
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from load_tests.research.simulation.replay.roster import recorded_roster
@@ -14,7 +14,6 @@ from load_tests.research.traces.schema import SHIFTS, Tally, table_of_rows
 Batch = list[tuple[str | None, bool]]
 
 
-@settings(max_examples=50)
 @given(st.lists(st.lists(st.tuples(st.none() | st.sampled_from("abcde"), st.booleans()), max_size=6), max_size=4))
 def test_the_first_row_of_each_id_is_kept_and_the_others_are_counted(batches: list[Batch]) -> None:
     """This holds wherever the batches of a source end."""
@@ -35,7 +34,6 @@ def test_the_first_row_of_each_id_is_kept_and_the_others_are_counted(batches: li
     assert tally.dropped.total() == dropped
 
 
-@settings(max_examples=200)
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.integers(0, 6), st.integers(1, 5)), max_size=8))
 def test_each_shift_is_worked_or_counted_as_repeated(shifts: list[tuple[str, int, int]]) -> None:
     rows = [(name, begin, begin + hours, float(row), 0.0, "car") for row, (name, begin, hours) in enumerate(shifts)]

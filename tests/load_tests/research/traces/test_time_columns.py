@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from load_tests.research.traces.time_columns import local_times
@@ -21,7 +21,6 @@ NOTATIONS = (
 LABELS = ("", " UTC", "UTC", " utc", "Z", "+00:00", "+0000", "+00", " GMT")
 
 
-@settings(max_examples=200, deadline=None)
 @given(
     minute=st.integers(0, 10 * 365 * 1440),
     notation=st.sampled_from(NOTATIONS),

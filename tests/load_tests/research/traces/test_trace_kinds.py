@@ -33,7 +33,7 @@ from load_tests.research.traces.zones import read_zones
 from tests.support.fuzz.samples import CARGO
 from tests.support.trip_records import CENTROIDS, TRIP_1, TRIP_2, high_volume
 
-quick = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+with_folder = settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 NEW_YORK = ZoneInfo("America/New_York")
 HEADER = ("request_id", "request_time", "pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude")
 ROWS = [
@@ -53,7 +53,7 @@ def zones(tmp_path: Path) -> Path:
     return path
 
 
-@quick
+@with_folder
 @given(
     separator=st.sampled_from([",", ";", "\t", "|"]),
     ending=st.sampled_from(["\n", "\r\n"]),
@@ -112,7 +112,7 @@ def test_a_faulty_centroid_is_refused_with_its_row(zones: Path, row: str, messag
         read_zones(zones, 1)
 
 
-@quick
+@with_folder
 @given(widths=st.lists(st.integers(1, 9), min_size=1, max_size=12))
 def test_rows_with_another_number_of_columns_are_dropped_and_counted(tmp_path: Path, widths: list[int]) -> None:
     rows = [((str(number), *ROWS[0][1:]) + ("more",) * 3)[:width] for number, width in enumerate(widths)]
@@ -125,7 +125,7 @@ def test_rows_with_another_number_of_columns_are_dropped_and_counted(tmp_path: P
     assert trace.tally.dropped == Counter({"not as many columns as the header": len(widths) - len(whole)}) + Counter()
 
 
-@quick
+@with_folder
 @given(field=st.integers(1, 5), sign=st.sampled_from([-1, 1]), value=st.integers(min_value=10**9 + 1))
 def test_a_number_too_large_for_a_cargo_instance_is_refused_with_its_line(
     tmp_path: Path, field: int, sign: int, value: int
@@ -141,7 +141,7 @@ def test_a_number_too_large_for_a_cargo_instance_is_refused_with_its_line(
         read_trace(path)
 
 
-@quick
+@with_folder
 @given(before=st.integers(0, 5), width=st.sampled_from([1, 4, 6, 9]))
 def test_a_shift_with_another_number_of_columns_is_an_error_with_its_row(
     tmp_path: Path, before: int, width: int
@@ -155,7 +155,7 @@ def test_a_shift_with_another_number_of_columns_is_an_error_with_its_row(
         read_trace(tmp_path / "mine.csv")
 
 
-@quick
+@with_folder
 @given(ids=st.lists(st.sampled_from(["a", "b", "c", "é", "", "row-1", "row-2"]), min_size=1, max_size=12))
 def test_a_repeated_id_is_kept_once_and_counted(tmp_path: Path, ids: list[str]) -> None:
     path = tmp_path / "mine.csv"
@@ -170,7 +170,7 @@ def test_a_repeated_id_is_kept_once_and_counted(tmp_path: Path, ids: list[str]) 
     assert len(set(kept)) == len(kept)
 
 
-@quick
+@with_folder
 @given(st.lists(st.floats() | st.floats(-1e9, 1e9), max_size=20))
 @example([1.797693134862316e306])
 def test_amounts_are_exact_or_null_and_counted(amounts: list[float]) -> None:
@@ -184,14 +184,14 @@ def test_amounts_are_exact_or_null_and_counted(amounts: list[float]) -> None:
     assert tally.noted.total() == found.count(None) - nothing
 
 
-@quick
+@with_folder
 @given(st.lists(st.floats() | st.integers(-300, 300).map(float), max_size=20))
 def test_persons_are_whole_numbers_in_their_range_or_none(numbers: list[float]) -> None:
     found = whole_numbers(pa.chunked_array([pa.array(numbers, pa.float64())]), 0, 100).tolist()
     assert found == [int(number) if 0 <= number <= 100 and number == int(number) else -1 for number in numbers]
 
 
-@quick
+@with_folder
 @given(
     start=st.integers(-6 * 3600, 6 * 3600),
     seconds=st.integers(1, 3599),
@@ -329,7 +329,7 @@ def test_an_empty_required_column_is_named(tmp_path: Path, zones: Path) -> None:
         read_trace(tmp_path / "day.parquet", ReadOptions(zones=zones))
 
 
-@quick
+@with_folder
 @given(st.lists(st.tuples(st.integers(0, 4), st.booleans()), min_size=1, max_size=12))
 def test_a_trip_and_its_reversal_count_once(tmp_path: Path, zones: Path, rows: list[tuple[int, bool]]) -> None:
     """This holds for any order of the rows. Each trip has a different fare."""
@@ -420,7 +420,7 @@ def with_shifts(path: Path, *shifts: tuple[str, str]) -> Path:
     return path
 
 
-@quick
+@with_folder
 @given(since=st.integers(0, 24), until=st.integers(0, 24))
 def test_only_shifts_that_overlap_the_time_range_are_kept(tmp_path: Path, since: int, until: int) -> None:
     """There is a shift of half an hour at each full hour."""
@@ -479,7 +479,7 @@ def couriers_at(*places: tuple[float, float]) -> pa.Table:
 PLACE = st.tuples(st.floats(-80, 80), st.floats(-180, 180))
 
 
-@quick
+@with_folder
 @given(requests=PLACE, couriers=PLACE, others=st.lists(PLACE, max_size=4))
 def test_most_couriers_far_from_most_requests_cause_a_warning(
     requests: tuple[float, float], couriers: tuple[float, float], others: list[tuple[float, float]]

@@ -31,6 +31,7 @@ from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS
 from load_tests.research.traces.source import Format, ReadOptions
 from load_tests.research.traces.writing import sampled, write_trace
 from load_tests.research.traces.zones import read_zones
+from tests.sizes import costly
 from tests.support.trip_records import CENTROIDS, TRIP_1, TRIP_2, high_volume
 
 
@@ -347,7 +348,7 @@ def test_only_traces_are_overwritten(day_folder: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("known", FORMATS, ids=lambda known: known.name)
-@settings(max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@costly(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(content=st.binary(max_size=400), which=st.sampled_from(["x.parquet", "x.csv", "x.log", "x.log.gz", "about"]))
 def test_any_file_is_read_or_refused_with_a_message(tmp_path: Path, content: bytes, which: str, known: Format) -> None:
     """A reader accepts any bytes or raises TraceError."""
@@ -357,7 +358,7 @@ def test_any_file_is_read_or_refused_with_a_message(tmp_path: Path, content: byt
         read_trace(path, ReadOptions(), known.name)
 
 
-@settings(max_examples=80, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_every_row_of_a_csv_is_kept_or_counted(tmp_path: Path, data: st.DataObject) -> None:
     cell = st.text(st.characters(blacklist_characters='"\n\r,', blacklist_categories=("Cs",)), max_size=25)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.problem import Problem, Sharing
@@ -21,7 +21,6 @@ def shared_problem(
     return under_way(random_problem(seed, jobs, couriers, sharing=sharing, **changes), seed)
 
 
-@settings(max_examples=25, deadline=None)
 @given(SEEDS)
 def test_bundles_never_cost_more_than_single_jobs_and_their_bound_holds(seed) -> None:
     problem = shared_problem(seed, 10, 5)

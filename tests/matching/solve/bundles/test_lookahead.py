@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.edges.costs import TERMS, later_jobs, pair_terms, unmatched_cost
@@ -15,6 +15,7 @@ from matching.solve.bundles.lookahead import with_chains
 from matching.solve.candidates import eligible_pairs
 from matching.solve.round import solve
 from tests.matching.problems import random_problem
+from tests.sizes import costly
 
 SEEDS = st.integers(0, 10**6)
 
@@ -24,7 +25,6 @@ def scarce(seed: int, loads: int, jobs: int = 12, couriers: int = 3) -> Problem:
     return random_problem(seed, jobs, couriers, max_reach_s=3000.0, sharing=Sharing(lookahead_loads=loads))
 
 
-@settings(max_examples=25, deadline=None)
 @given(SEEDS, st.integers(2, 4))
 def test_lookahead_never_costs_more_and_plans_each_job_once(seed, loads) -> None:
     alone, ahead = solve(scarce(seed, 1)), solve(scarce(seed, loads))
@@ -39,7 +39,7 @@ def test_lookahead_never_costs_more_and_plans_each_job_once(seed, loads) -> None
     assert np.isin(np.flatnonzero(followers), offered).all()
 
 
-@settings(max_examples=25, deadline=None)
+@costly()
 @given(SEEDS)
 def test_the_saving_of_a_chain_is_the_sum_of_its_loads(seed) -> None:
     problem = scarce(seed, 3)

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import highspy
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.deterministic_time import DeterministicTime
@@ -24,7 +24,6 @@ from tests.matching.problems import SHARED, random_problem
 SEEDS = st.integers(0, 10**6)
 
 
-@settings(max_examples=25, deadline=None)
 @given(SEEDS)
 def test_the_selection_is_the_optimum_of_a_full_enumeration(seed) -> None:
     problem = random_problem(seed, 5, 3, sharing=SHARED)
@@ -43,7 +42,6 @@ def test_the_selection_is_the_optimum_of_a_full_enumeration(seed) -> None:
     assert selection.saves >= best
 
 
-@settings(max_examples=10, deadline=None)
 @given(SEEDS, st.integers(1, 3))
 def test_a_simplex_run_that_gets_stuck_does_not_change_the_optimum(seed: int, stuck_run: int) -> None:
     """HiGHS ends one in many thousand runs like this, and no small problem is known that causes it."""

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.deterministic_time import DeterministicTime
@@ -18,6 +18,7 @@ from matching.solve.planning.routes import END, RouteCosts
 from matching.solve.planning.search import Plan, RouteSearch
 from matching.solve.round import solve
 from tests.matching.problems import random_problem, under_way
+from tests.sizes import costly
 from tests.support.rounds.long_routes import long_routes
 
 SHARING = Sharing(jobs_per_offer=3, jobs_per_courier=5, insertion=Insertion.INSERT, frozen_stops=1)
@@ -43,7 +44,7 @@ def planned(problem: Problem, work_s: float) -> tuple[RouteCosts, Plan]:
     return costs, search.run(np.full(len(problem.jobs), MISSING))
 
 
-@settings(max_examples=30)
+@costly()
 @given(SEEDS, st.booleans())
 def test_every_offer_passes_the_check_of_a_plan(seed: int, has_many_stops: bool) -> None:
     problem = searching(long_routes(seed)) if has_many_stops else busy(seed)
@@ -58,7 +59,7 @@ def test_every_offer_passes_the_check_of_a_plan(seed: int, has_many_stops: bool)
     assert (found.matched | (found.planned != MISSING)).any() == has_edge.any()
 
 
-@settings(max_examples=15)
+@costly()
 @given(SEEDS)
 def test_a_plan_has_each_job_once_with_an_eligible_courier_and_keeps_accepted_stops_in_order(seed: int) -> None:
     problem = busy(seed)
@@ -75,7 +76,6 @@ def test_a_plan_has_each_job_once_with_an_eligible_courier_and_keeps_accepted_st
     assert plan.cost == pytest.approx(costs.of(plan.routes, np.arange(len(problem.couriers))))
 
 
-@settings(max_examples=15)
 @given(SEEDS)
 def test_the_search_compares_couriers_by_the_cost_that_offers_name(seed: int) -> None:
     """The two costs of a job differ by the same amount for all of its couriers."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.units import Ints
@@ -25,7 +25,6 @@ def total_cost(graph: Graph, edge_of: Ints) -> int:
     return int(cost[chosen].sum() + unmatched[edge_of == MISSING].sum())
 
 
-@settings(max_examples=150, deadline=None)
 @given(
     seed=st.integers(0, 10**6),
     jobs=st.integers(1, 80),

@@ -9,7 +9,7 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from services.analysis.archives.reading.archive import is_archive
@@ -69,7 +69,6 @@ def local(time: datetime) -> str:
     return f"{time.astimezone(PARIS):%Y-%m-%d %H:%M}"
 
 
-@settings(max_examples=150, deadline=None)
 @given(st.sets(st.integers(-20, 140)), st.booleans(), st.booleans())
 @example({10, 40, 70, 100}, False, False)
 def test_periods_in_the_hour_that_occurs_twice_lose_no_time(cuts: set[int], newest_first: bool, timed: bool) -> None:

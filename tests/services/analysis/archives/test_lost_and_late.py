@@ -7,7 +7,7 @@ from io import BytesIO
 from zipfile import ZipFile
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -17,6 +17,7 @@ from services.analysis.archives.pay_check.result import Note
 from services.analysis.archives.report import Report, ReportOptions, report_of
 from services.documents.markup import html_of
 from services.documents.parts import Alert
+from tests.sizes import costly
 from tests.support.archives import PAYMENTS, read, reported
 
 TRIPS = (
@@ -28,7 +29,6 @@ MONDAY, DUE = datetime(2025, 3, 3), 1756.8
 FARE = "transport.fare.base,driver_payment_fares"
 # A policy file keeps its rates on every day.
 NYC = policy.parse('extends = "nyc-tlc"\nname = "mine"', "mine.toml")
-few = settings(max_examples=30)
 
 
 def ride(hour: int, status: str = "completed", miles: str = "20", ahead: int = 5) -> str:
@@ -65,7 +65,7 @@ DAMAGE = {
 }
 
 
-@few
+@costly()
 @given(st.sampled_from(list(DAMAGE)), st.sets(st.integers(1, 58), max_size=3) | st.sets(st.integers(1, 58)))
 def test_no_figure_from_damaged_records_is_exact_and_over_2_percent_get_a_warning(kind: str, lost: set[int]) -> None:
     rows = [DAMAGE[kind](4 * n) if n in lost else (ride(4 * n), line(4 * n)) for n in range(60)]
@@ -91,7 +91,7 @@ def test_a_distance_can_name_its_unit(cell: str, metres: float) -> None:
     assert read(TRIPS + ride(10, miles=cell)).trips[0].metres == pytest.approx(metres)
 
 
-@few
+@costly()
 @given(st.integers(1, 14), st.integers(0, 3), st.integers(14 * 24, 28 * 24 - 2), st.integers(1, 7))
 def test_a_top_up_counts_for_the_period_before_its_payment(rides: int, later: int, hour: int, dollars: int) -> None:
     hours = [24 * day + 10 for day in (*range(rides), *range(20, 20 + later))]
@@ -103,7 +103,6 @@ def test_a_top_up_counts_for_the_period_before_its_payment(rides: int, later: in
     assert ["not deducted" in alerts(report)[1] for report in (unpaid, paid)] == [True, False]
 
 
-@few
 @given(st.lists(st.sets(st.integers(2, 6), min_size=1), min_size=1, max_size=4), st.integers(2, 40))
 def test_a_weekly_sum_pays_for_the_week_before_it(weeks: list[set[int]], hour: int) -> None:
     rides = [ride(24 * (7 * week + day) + 10) for week, days in enumerate(weeks) for day in sorted(days)]
@@ -115,7 +114,6 @@ def test_a_weekly_sum_pays_for_the_week_before_it(weeks: list[set[int]], hour: i
     assert [one.top_up for one in report.pay_check[0].lines] == [pytest.approx(n * (DUE - 1000), abs=1) for n in counts]
 
 
-@few
 @given(st.lists(st.integers(0, 90) | st.integers(0, 20_000), min_size=1, max_size=5))
 def test_time_from_a_request_is_at_most_an_hour_and_no_lower_bound(aheads: list[int]) -> None:
     rides = [ride(24 * day + 10, ahead=ahead) for day, ahead in enumerate(aheads)]
@@ -127,7 +125,6 @@ def test_time_from_a_request_is_at_most_an_hour_and_no_lower_bound(aheads: list[
     assert "at least" not in html_of(pay_document(report, "en"))
 
 
-@few
 @given(
     st.sampled_from(["transport.charges", "transport.fare", "transport.misc"]),
     st.sampled_from(["airport_surcharge", "airport_fee", "cleaning_fee", "parking"]),
@@ -143,7 +140,6 @@ def test_an_unknown_charge_is_unclassified() -> None:
     assert not read(PAYMENTS + line(10, 8, "transport.charges.novel,driver_payment_charges")).payments[0].is_classified
 
 
-@few
 @given(st.lists(st.sampled_from(["DELIVERED", "UNASSIGNED", "NOT_DELIVERED", "CANCELLED", "NOVEL"]), min_size=1))
 def test_only_delivered_orders_are_completed_and_one_file_has_one_period(statuses: list[str]) -> None:
     times = (MONDAY + timedelta(days=3 * n) for n in range(len(statuses)))

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from services.analysis.archives.reading import table
@@ -21,6 +21,7 @@ from services.analysis.archives.reading.archive import read_archive
 from services.analysis.archives.reading.files import ArchiveError
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.records import Category, Outcome, State, Trip, WorkRecords
+from tests.sizes import costly
 from tests.support import generated_archives as generated
 from tests.support.archives import CASES, DEFAULTS, PAYMENTS, STATEMENT, needs_cases, read
 from tests.support.generated_archives import csv_text, generated_archive, generated_work, zipped
@@ -73,7 +74,7 @@ def test_a_generated_archive_gives_its_totals() -> None:
     assert {payment.time_us for payment in records.payments} <= {trip.request_us for trip in records.trips}
 
 
-@settings(max_examples=30, deadline=None)
+@costly()
 @given(
     delimiter=st.sampled_from(",;\t"),
     encoding=st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "latin-1"]),
@@ -107,7 +108,6 @@ def test_every_dialect_gives_the_same_records(
     assert replace(read(archive), files=[]) == replace(read(generated_archive(5, 4)), files=[])
 
 
-@settings(max_examples=100, deadline=None)
 @given(st.lists(st.tuples(st.integers(-500, 4000), st.integers(0, 255)), max_size=4), st.none() | st.integers(0, 3000))
 def test_a_damaged_archive_is_read_or_refused_with_a_message(changes: list[tuple[int, int]], end: int | None) -> None:
     archive = bytearray(generated_archive(1, 2))
@@ -405,7 +405,6 @@ def written_times(draw: st.DrawFn) -> tuple[datetime, str]:
     return datetime.fromisoformat(f"{time:%Y-%m-%dT%H}:{rest}"), text
 
 
-@settings(max_examples=200, deadline=None)
 @given(st.lists(written_times(), min_size=1, max_size=4), st.sampled_from(["utc", "local"]))
 def test_a_column_can_mix_all_forms_of_times(times: list[tuple[datetime, str]], clock: str) -> None:
     times = [(datetime(2011, 1, 31), "1/31/2011"), *times]  # this date shows that the month comes first

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from contextlib import closing
 from unittest.mock import patch
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from services.worker.dispatch import set_aside
@@ -40,7 +40,6 @@ def isolate(attempt: Attempts, *sides: list, suspects: Collection = ()) -> Searc
     return search
 
 
-@settings(max_examples=60, deadline=None)
 @given(st.sets(st.sampled_from(ITEMS), max_size=6), st.sets(st.sampled_from(ITEMS), max_size=6))
 def test_exactly_the_failing_items_are_left_out(bad, suspects) -> None:
     attempt = Attempts(*(frozenset({item}) for item in bad))
@@ -51,7 +50,6 @@ def test_exactly_the_failing_items_are_left_out(bad, suspects) -> None:
     assert len(attempt.made) <= 3 + 2 * (len(bad) + len(bad & suspects)) * math.ceil(math.log2(len(ITEMS)))
 
 
-@settings(max_examples=60, deadline=None)
 @given(st.lists(st.sets(st.sampled_from(ITEMS), min_size=2, max_size=3).map(frozenset), max_size=4))
 def test_one_item_of_a_failing_combination_is_left_out(combinations) -> None:
     attempt = Attempts(*combinations)
@@ -77,7 +75,6 @@ def test_a_search_without_time_left_leaves_the_rest_undecided() -> None:
     assert found.undecided
 
 
-@settings(max_examples=80, deadline=None)
 @given(
     st.integers(1, 12),
     st.integers(1, 12),

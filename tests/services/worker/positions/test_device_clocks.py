@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import numpy as np
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from geo.positions.live_index import LiveIndex
@@ -21,6 +21,7 @@ from services.worker.positions.device_clocks import (
     DeviceClocks,
 )
 from services.worker.positions.intake import LocationIntake, PendingBatch
+from tests.sizes import costly
 
 START_MS = 1_750_000_000_000
 NUMBER = 7
@@ -87,7 +88,6 @@ class Phone:
 
 
 @given(offset=OFFSETS, drift_ppm=st.integers(-500, 500), delays=DELAYS)
-@settings(max_examples=60, deadline=None)
 def test_clock_readings_correct_the_positions_of_a_wrong_clock(offset: int, drift_ppm: int, delays: list[int]) -> None:
     phone = Phone(lambda true_ms: offset + (true_ms - START_MS) * drift_ppm // 1_000_000, reads_clock=True)
     for turn, delay in enumerate(delays, start=1):
@@ -100,7 +100,7 @@ def test_clock_readings_correct_the_positions_of_a_wrong_clock(offset: int, drif
 
 
 @given(offset=OFFSETS, delays=DELAYS)
-@settings(max_examples=40, deadline=None)
+@costly()
 def test_without_readings_a_wrong_clock_is_detected_within_twenty_seconds(offset: int, delays: list[int]) -> None:
     phone = Phone(lambda _: offset, reads_clock=False)
     settled = 20_000 // PERIOD_MS
@@ -117,7 +117,6 @@ def test_without_readings_a_wrong_clock_is_detected_within_twenty_seconds(offset
 @given(first=OFFSETS, second_reads=st.booleans(), delays=DELAYS, same_phone=st.booleans())
 @example(first=300_000, second_reads=False, delays=[100] * 40, same_phone=False)
 @example(first=-300_000, second_reads=False, delays=[100] * 40, same_phone=False)
-@settings(max_examples=60, deadline=None)
 def test_a_second_phone_with_the_right_time_does_not_inherit_the_first_ones_error(
     first: int, second_reads: bool, delays: list[int], same_phone: bool
 ) -> None:
@@ -139,7 +138,6 @@ def test_a_second_phone_with_the_right_time_does_not_inherit_the_first_ones_erro
 
 
 @given(before=OFFSETS, after=OFFSETS, jump_at=st.integers(1, 10), reads_clock=st.booleans(), delays=DELAYS)
-@settings(max_examples=60, deadline=None)
 def test_a_clock_that_changes_during_a_shift_is_detected_again(
     before: int, after: int, jump_at: int, reads_clock: bool, delays: list[int]
 ) -> None:
@@ -155,7 +153,6 @@ def test_a_clock_that_changes_during_a_shift_is_detected_again(
 
 
 @given(offset=OFFSETS, held_up=st.integers(2, 100))
-@settings(max_examples=40, deadline=None)
 def test_delayed_batches_do_not_look_like_a_slow_clock(offset: int, held_up: int) -> None:
     """After a tunnel the app sends its unsent messages with their old clock readings, within a few seconds."""
     phone = Phone(lambda _: offset, reads_clock=True)
@@ -176,7 +173,6 @@ def test_delayed_batches_do_not_look_like_a_slow_clock(offset: int, held_up: int
     period_ms=st.integers(1_000, 60_000),
     batches=st.integers(3, 40),
 )
-@settings(max_examples=40, deadline=None)
 def test_a_repeated_position_does_not_look_like_a_slow_clock(
     offset: int, fresh: int, period_ms: int, batches: int
 ) -> None:
@@ -192,7 +188,6 @@ def test_a_repeated_position_does_not_look_like_a_slow_clock(
 
 
 @given(upload_ms=st.integers(100, 900), per_batch_ms=st.integers(1_000, 30_000), batches=st.integers(5, 40))
-@settings(max_examples=40, deadline=None)
 def test_a_backlog_of_positions_keeps_their_times(upload_ms: int, per_batch_ms: int, batches: int) -> None:
     """After work offline the app sends the positions of that time, oldest first, each batch after the last one's
     answer. It sends no clock readings."""
@@ -211,7 +206,6 @@ def test_a_backlog_of_positions_keeps_their_times(upload_ms: int, per_batch_ms: 
 
 
 @given(offset=OFFSETS, glitch_ms=st.integers(61_000, 40_000_000))
-@settings(max_examples=30, deadline=None)
 def test_a_single_position_with_a_wrong_time_changes_no_estimate(offset: int, glitch_ms: int) -> None:
     phone = Phone(lambda _: offset, reads_clock=True)
     phone.report(START_MS + PERIOD_MS, 100)

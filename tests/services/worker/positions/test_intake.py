@@ -6,7 +6,7 @@ from collections import Counter
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.positions.live_index import MAX_CLOCK_SKEW_MS, OLDEST_MS, LiveIndex
@@ -71,7 +71,6 @@ def intake_of(index: LiveIndex) -> LocationIntake:
 
 
 @given(st.lists(batches(), max_size=12))
-@settings(max_examples=100, deadline=None)
 def test_invalid_positions_are_refused_by_index_and_all_others_used(given_: list) -> None:
     index = LiveIndex()
     intake = intake_of(index)
@@ -102,7 +101,6 @@ def test_invalid_positions_are_refused_by_index_and_all_others_used(given_: list
 
 
 @given(st.permutations(range(8)))
-@settings(max_examples=30, deadline=None)
 def test_the_order_of_positions_does_not_matter(order: list[int]) -> None:
     index, refused = LiveIndex(), []
     intake = intake_of(index)

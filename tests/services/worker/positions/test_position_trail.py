@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from geo.positions.live_index import PositionUpdates
@@ -20,7 +20,6 @@ def columns(rows: list[tuple[int, int, float]]) -> PositionUpdates:
     )
 
 
-@settings(max_examples=60, deadline=None)
 @given(batches=st.lists(ROWS, max_size=4))
 def test_the_trail_keeps_the_newest_position_of_each_interval(batches) -> None:
     trail = PositionTrail()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core.errors import DispatchError, TakenOver
@@ -68,7 +68,6 @@ class Phones:
 @given(
     attempts=st.lists(st.tuples(st.integers(0, 2), st.floats(0, 5)), min_size=1, max_size=80), keeps_token=st.booleans()
 )
-@settings(max_examples=100, deadline=None)
 def test_one_stream_is_open_and_repeated_takeovers_become_rare(
     attempts: list[tuple[int, float]], keeps_token: bool
 ) -> None:
