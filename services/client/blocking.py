@@ -295,8 +295,6 @@ class OperatorClient(_Client[AsyncOperatorClient]):
     client_limits = blocking(AsyncOperatorClient.client_limits)
     set_client_limits = blocking(AsyncOperatorClient.set_client_limits)
     reset_client_limits = blocking(AsyncOperatorClient.reset_client_limits)
-    queue = blocking(AsyncOperatorClient.queue)
-    check_plan = blocking(AsyncOperatorClient.check_plan)
     find_jobs = iterating(AsyncOperatorClient.find_jobs)
     find_couriers = iterating(AsyncOperatorClient.find_couriers)
     history_of_job = iterating(AsyncOperatorClient.history_of_job)

@@ -99,16 +99,6 @@ class AsyncOperatorClient(AsyncClient):
         )
         await self._connection.call(self._connection.oversight.SetBlock, request)
 
-    async def queue(self, zone: str) -> list[courier_pb.QueuePlace]:
-        """Return the couriers in the queue of a zone, the first one first."""
-        request = pb.GetQueueRequest(zone=zone)
-        return list((await self._connection.call(self._connection.oversight.GetQueue, request)).places)
-
-    async def check_plan(self, courier_id: str, stops: Iterable[job_pb.PlanStop]) -> pb.CheckPlanResponse:
-        """Return which constraints a plan of a courier violates, and by how much."""
-        request = pb.CheckPlanRequest(courier_id=courier_id, stops=stops)
-        return await self._connection.call(self._connection.oversight.CheckPlan, request)
-
     async def quote_for(self, client_id: str, spec: job_pb.JobSpec) -> job_service_pb.Quote:
         """Return the price of a job for a client. Nothing is ordered."""
         request = job_service_pb.QuoteJobRequest(request_id=new_request_id(), client_id=client_id, spec=spec)

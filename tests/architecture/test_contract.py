@@ -28,7 +28,6 @@ def test_only_public_data_is_open_to_clients_couriers_and_vendors_without_naming
         "JobService/ReverseGeocode",
         "JobService/SearchAddresses",
         "OversightService/GetPolicy",
-        "OversightService/GetQueue",
         "OversightService/GetZones",
         "TransparencyService/GetReport",
     }

@@ -25,7 +25,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
 from dispatcher.market.reservations.decide import end_with_terms, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
-from dispatcher.market.rounds.plan_checks import Plan
+from dispatcher.market.rounds.plan_checks import Plan, PlanViolation
 from dispatcher.market.shared.job_checks import checked_again, held_job, job_of_client
 from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
 from dispatcher.market.state.drafts import Drafts
@@ -39,7 +39,6 @@ from dispatcher.money.tariffs import Rates
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as pb
 from gig.v1.types_pb2 import Postings, Price
 
 # How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
@@ -327,7 +326,7 @@ def _obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -
     return list(dict.fromkeys(_sentence(changed, one) for one in broken))
 
 
-def _sentence(changed: job_pb.Job, broken: pb.PlanViolation) -> str:
+def _sentence(changed: job_pb.Job, broken: PlanViolation) -> str:
     if broken.constraint == "reserved":
         return "your courier would be late for their next job"
     delay = _DELAYS.get(broken.constraint)

@@ -7,13 +7,12 @@ from collections.abc import Iterable
 import numpy as np
 
 from dispatcher.market.job_model.stops import is_open, key_of, keys_of
-from dispatcher.market.rounds.plan_checks import Plan, PlanProblem
+from dispatcher.market.rounds.plan_checks import Plan, PlanProblem, PlanViolation
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as pb
 from matching.problem import Insertion
 from matching.schedule import orders
 
@@ -65,18 +64,18 @@ def _usual_order(courier: courier_pb.Courier, job_id: str, others: int, own: int
     return np.array(order, np.int64)
 
 
-def _worse(plan: pb.CheckPlanResponse, before: dict[Broken, float]) -> Iterable[pb.PlanViolation]:
+def _worse(plan: Plan, before: dict[Broken, float]) -> Iterable[PlanViolation]:
     """Return the constraints that a plan breaks more than before: once for each job, with its worst stop."""
-    after = _amounts(plan.violations)
-    broken: dict[Broken, pb.PlanViolation] = {}
-    for one in plan.violations:
+    after = _amounts(plan.broken)
+    broken: dict[Broken, PlanViolation] = {}
+    for one in plan.broken:
         key = one.constraint, one.job_id
         if after[key] > before.get(key, 0.0) + TOLERANCE and (key not in broken or one.amount > broken[key].amount):
             broken[key] = one
     return broken.values()
 
 
-def _amounts(violations: Iterable[pb.PlanViolation]) -> dict[Broken, float]:
+def _amounts(violations: Iterable[PlanViolation]) -> dict[Broken, float]:
     """Return by how much a plan breaks each constraint at all stops of a job together."""
     amounts: dict[Broken, float] = {}
     for one in violations:

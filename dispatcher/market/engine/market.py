@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any
 
 from dispatcher.core import commands
@@ -29,7 +29,7 @@ from dispatcher.market.people import admissions, devices, personal_data, profile
 from dispatcher.market.reservations import decide as reservations
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
-from dispatcher.market.rounds import availability, plan_checks, surge, unfilled, waits
+from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.series import decide as series
@@ -44,8 +44,6 @@ from dispatcher.market.travel.roads import check_roads
 from geo.travel.roads.model import Roads, RouteQuery
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -348,21 +346,6 @@ class Market:
         drafts = Drafts(self.state, now_us)
         advice.close(self.state, moved, now_us, drafts)
         return drafts.events
-
-    def check_plan(
-        self,
-        courier_id: str,
-        stops: Sequence[job_pb.PlanStop],
-        moved: PositionDelta,
-        now_us: int,
-        *,
-        only_accepted: bool = False,
-    ) -> oversight_pb.CheckPlanResponse:
-        """Return the constraints that a proposed plan would violate, and by how much. Changes nothing.
-
-        ``only_accepted``: refuse stops of jobs that the courier has not accepted.
-        """
-        return plan_checks.check(self.state, courier_id, stops, moved, now_us, only_accepted=only_accepted)
 
     def explain_wait(
         self,

@@ -8,7 +8,6 @@ from dispatcher.core.times import micros
 from dispatcher.market.engine.market import Market
 from dispatcher.market.forecasts.week import week_ahead
 from dispatcher.market.shared import job_checks as checks
-from dispatcher.market.state.zone_queue import ZoneQueue
 from dispatcher.money.surge import SurgeField
 from geo.travel.models import TravelTime
 from geo.zones.zone_set import ZoneSet
@@ -66,12 +65,6 @@ def pauses(market: Market, now_us: int) -> list[types_pb.IntakePause]:
 def find_pause(market: Market, pickup: types_pb.Position, now_us: int) -> types_pb.IntakePause | None:
     """Return why the market accepts no new jobs at a pickup now, or None if it does."""
     return checks.find_pause(market.state, pickup, now_us)
-
-
-def zone_queue(market: Market, zone: str) -> ZoneQueue:
-    """Return the queue of a queue zone as it is now; later events do not change it."""
-    queue = market.state.zone_queues.get(zone)
-    return ZoneQueue() if queue is None else queue.copy()
 
 
 def surge(market: Market) -> SurgeField:

@@ -28,7 +28,6 @@ from dispatcher.market.state.set_aside import NOTHING, SetAside
 from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from matching.problem import MISSING, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.matchers import MatchingProblem, assignment_of
@@ -299,27 +298,9 @@ def _round_settled(
     )
 
 
-def _jobs_without_candidates(round_: Round, assignment: Assignment) -> Ints:
-    """Return the indices of the jobs without an eligible courier in reach."""
+def without_candidates(round_: Round, assignment: Assignment) -> list[str]:
+    """Return the ids of the jobs without an eligible courier in reach."""
     candidates = assignment.candidates
     no_candidate = np.ones(len(round_.job_ids), bool)
     no_candidate[candidates.jobs[candidates.jobs != MISSING]] = False
-    return np.flatnonzero(no_candidate)
-
-
-def without_candidates(round_: Round, assignment: Assignment) -> list[str]:
-    """Return the ids of the jobs without an eligible courier in reach."""
-    return [round_.job_ids[job] for job in _jobs_without_candidates(round_, assignment).tolist()]
-
-
-def stranded(round_: Round, assignment: Assignment, most: int) -> list[oversight_pb.StrandedJob]:
-    """Return the oldest jobs without an eligible courier, at most ``most``, with the filters that removed couriers."""
-    oldest = _jobs_without_candidates(round_, assignment)
-    oldest = oldest[np.argsort(-round_.problem.jobs.age_s[oldest], kind="stable")][:most]
-    return [
-        oversight_pb.StrandedJob(
-            job_id=round_.job_ids[job],
-            gates=filter_counts(removed_by_filter(assignment.candidates.removed[job], len(round_.set_aside.stale))),
-        )
-        for job in oldest.tolist()
-    ]
+    return [round_.job_ids[job] for job in np.flatnonzero(no_candidate).tolist()]

@@ -6,17 +6,16 @@ changes, or a report departs from the plan. A round's own check holds for as lon
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from copy import copy
 from dataclasses import dataclass
 
 import numpy as np
 
-from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, rounded_us
-from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import NEVER, StopKey, key_of, keys_of, plan_stop, stop_text
+from dispatcher.market.job_model.stops import NEVER, StopKey, key_of, keys_of, plan_stop
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -25,7 +24,6 @@ from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import oversight_service_pb2 as pb
 from matching.filters.checks import Violation
 from matching.filters.plan_check import best_orders, check_plan
 from matching.filters.registry import Capacity, Promise, Reserved, Zone
@@ -39,8 +37,15 @@ MOST_CHECKED = 20
 # An offer survives a delay of this many seconds, besides the time to answer it.
 GRACE_S = 120
 
-# Returns those violations of a checked plan that count against it.
-Judge = Callable[[pb.CheckPlanResponse], Iterable[pb.PlanViolation]]
+
+@dataclass(frozen=True, slots=True)
+class PlanViolation:
+    """A constraint that a plan breaks at a stop of a job. ``amount``: in the constraint's unit, such as seconds."""
+
+    constraint: str
+    job_id: str
+    amount: float
+    sentence: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +53,7 @@ class Plan:
     """The stops of a courier in order, with ETAs, and the violations that count against them."""
 
     stops: list[job_pb.PlanStop]
-    broken: list[pb.PlanViolation]
+    broken: list[PlanViolation]
 
     @property
     def overload(self) -> float:
@@ -56,13 +61,17 @@ class Plan:
         return sum(one.amount for one in self.broken if one.constraint in CAPACITY)
 
 
-def _all_count(checked: pb.CheckPlanResponse) -> Iterable[pb.PlanViolation]:
-    return checked.violations
+# Returns those violations of a plan that count against it.
+Judge = Callable[[Plan], Iterable[PlanViolation]]
+
+
+def _all_count(plan: Plan) -> Iterable[PlanViolation]:
+    return plan.broken
 
 
 @dataclass(frozen=True, slots=True)
 class PlanProblem:
-    """The routing problem of one courier with extra jobs. ``check`` evaluates one order of all stops.
+    """The routing problem of one courier with extra jobs. ``plan`` evaluates one order of all stops.
 
     ``stops``: the problem's points. The courier's accepted stops come first, then the stops of the new jobs.
     ``accepted``, ``new``: the number of accepted stops, and of the stops of each new job.
@@ -97,22 +106,15 @@ class PlanProblem:
         changed = state_with(state, job, stops)
         return cls.of(changed, changed.couriers[job.courier_id], [], moved, now_us)
 
-    def check(self, order: Ints) -> pb.CheckPlanResponse:
-        """Return the stops with ETAs, and the violated constraints.
-
-        ``order``: indices of ``stops``.
-        """
-        checked = check_plan(self.problem, 0, np.arange(len(self.new)), order)
-        response = pb.CheckPlanResponse()
-        for point, moment in zip(order.tolist(), checked.served_s.tolist(), strict=True):
-            response.stops.append(plan_stop(self.stops[point], self.now_us + rounded_us(moment * SECOND)))
-        response.violations.extend(self._violation(violation) for violation in checked.violations)
-        return response
-
     def plan(self, order: Ints | None = None, judge: Judge = _all_count) -> Plan:
-        """Return the plan with the stops in an order; by default in that of ``stops``."""
-        checked = self.check(np.arange(len(self.stops)) if order is None else order)
-        return Plan(list(checked.stops), list(judge(checked)))
+        """Return the plan with the stops in an order. ``order``: indices of ``stops``; by default all, as they are."""
+        order = np.arange(len(self.stops)) if order is None else order
+        checked = check_plan(self.problem, 0, np.arange(len(self.new)), order)
+        stops = [
+            plan_stop(self.stops[point], self.now_us + rounded_us(moment * SECOND))
+            for point, moment in zip(order.tolist(), checked.served_s.tolist(), strict=True)
+        ]
+        return Plan(stops, list(judge(Plan(stops, [self._violation(one) for one in checked.violations]))))
 
     def best(self, tried: Ints, judge: Judge = _all_count, usual: Ints | None = None, spared_job_id: str = "") -> Plan:
         """Return the plan in the ``usual`` order if that breaks nothing, and else in the best of all orders.
@@ -132,11 +134,11 @@ class PlanProblem:
 
         return min([*plans, *(self.plan(order, judge) for order in tried)], key=rank)
 
-    def _violation(self, violation: Violation) -> pb.PlanViolation:
+    def _violation(self, violation: Violation) -> PlanViolation:
         job_id = self.stops[violation.point].job_id
         name, sentence = violation.constraint
         text = f"{job_id}: {sentence.format(amount=violation.amount)}"
-        return pb.PlanViolation(constraint=name, job_id=job_id, amount=violation.amount, sentence=text)
+        return PlanViolation(constraint=name, job_id=job_id, amount=violation.amount, sentence=text)
 
 
 def state_with(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) -> MarketState:
@@ -199,11 +201,11 @@ def plan_of_offer(state: MarketState, offer: offer_pb.Offer, moved: PositionDelt
     has_new_zones = state.zones_sequence > (offer.round_sequence or state.jobs[job_ids[0]].sequence)
     reserved_us = state.columns.reserved_us.item(state.courier_index[offer.courier_id])
 
-    def new_violations(checked: pb.CheckPlanResponse) -> Iterable[pb.PlanViolation]:
+    def new_violations(checked: Plan) -> Iterable[PlanViolation]:
         """Leave out what was known when the offer was made, such as the violations that an operator has accepted."""
         delays_us = (micros(stop.expected_time) - offered_us.get(key_of(stop), NEVER) for stop in checked.stops)
         is_delayed = max(delays_us) > grace_s * SECOND
-        for one in checked.violations:
+        for one in checked.broken:
             if one.constraint in CAPACITY or (one.constraint == Zone.constraint.name and has_new_zones):
                 yield one
             elif one.amount > grace_s and one.constraint != Promise.promise.name:  # the policy lets rounds break it
@@ -226,66 +228,3 @@ def why_withdrawn(state: MarketState, offer: offer_pb.Offer, plan: Plan) -> str:
     if any(one.constraint == Zone.constraint.name for one in plan.broken):
         return Zone.why_no_offer
     return "your plan has changed, and you could no longer serve all stops in time" if plan.broken else ""
-
-
-# --- Plans that people propose
-
-
-def check(
-    state: MarketState,
-    courier_id: str,
-    stops: Sequence[job_pb.PlanStop],
-    moved: PositionDelta,
-    now_us: int,
-    *,
-    only_accepted: bool = False,
-) -> pb.CheckPlanResponse:
-    """Return the stops with ETAs, and each violated constraint with its amount. Changes nothing.
-
-    ``only_accepted``: refuse stops of jobs that the courier has not accepted. ETAs from several positions
-    would reveal where the stops are.
-    """
-    courier = state.courier(courier_id)
-    if only_accepted:
-        _check_accepted(courier, stops)
-    problem = PlanProblem.of(state, courier, _new_jobs(state, courier, stops), moved, now_us)
-    order = np.array([_point_index(stop, problem.stops) for stop in stops], np.int64)
-    if np.unique(order).size < order.size:
-        raise InvalidField("stops", "must not hold the same stop twice", "STOP_TWICE")
-    return problem.check(order)
-
-
-def _check_accepted(courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> None:
-    """Raise WrongState if a stop belongs to a job that the courier has not accepted, or that does not exist."""
-    for stop in stops:
-        if stop.job_id not in courier.job_ids:
-            text = (
-                f"you have no job {stop.job_id!r} in progress: check only stops of jobs that you have accepted. "
-                "Each offer contains its plan, with the expected times"
-            )
-            raise WrongState("JOB_NOT_ACCEPTED", text, job_id=stop.job_id)
-
-
-def _new_jobs(state: MarketState, courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> list[str]:
-    """Return the jobs of the plan that the courier does not hold yet, in the order of their first stops."""
-    new: list[str] = []
-    for stop in stops:
-        job = state.job(stop.job_id)
-        if job.state in lifecycle.TERMINAL or job.state == lifecycle.QUOTED:
-            raise WrongState("JOB_STATE", f"job {job.job_id!r} is {lifecycle.state_name(job.state)}", job_id=job.job_id)
-        if stop.job_id not in courier.job_ids and stop.job_id not in new:
-            new.append(stop.job_id)
-    return new
-
-
-def _point_index(stop: job_pb.PlanStop, stops: Sequence[StopKey]) -> int:
-    """Return the index of a stop among the points of the problem."""
-    if not stop.kind:
-        raise InvalidField("stops.kind", "must be pickup, drop-off or between", "STOP_KIND")
-    key = key_of(stop)
-    if key in stops and (plan_stop(key).kind, plan_stop(key).number) == (stop.kind, stop.number):
-        return stops.index(key)
-    text = (
-        f"must not hold the {stop_text(key.number)} of {stop.job_id!r}: it is already done, or the job has no such stop"
-    )
-    raise InvalidField("stops", text, "STOP_DONE")

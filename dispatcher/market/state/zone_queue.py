@@ -82,12 +82,6 @@ class ZoneQueue:
                 ranks.append((departure.time_us, ranks[-1][1] - 1))
         return ranks
 
-    def copy(self) -> ZoneQueue:
-        """Return a copy that later changes do not affect."""
-        return replace(
-            self, _places=dict(self._places), _tickets=list(self._tickets), _departures=list(self._departures)
-        )
-
     def join(self, courier_id: str, now_us: int) -> None:
         """Add a courier at the end. ``now_us``: market time in microseconds."""
         place = QueuePlace(now_us, 0, ((now_us, len(self)),), self._next_ticket, self._next_departure)

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from dispatcher.market.rounds.waits import UnreachableJobs
-from gig.v1 import oversight_service_pb2 as pb
 from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import Failures
 from services.worker.host.memory import Memory
@@ -19,21 +18,20 @@ from services.worker.streams.watches import JobWatches
 class LastRound:
     """The results of the last matching round.
 
-    ``stranded``: jobs without an eligible courier. ``unreachable``: since when each such job has had no eligible
-    courier.
+    ``stranded``: the number of jobs without an eligible courier. ``unreachable``: since when each has had none.
     ``stages_s``: wall seconds of each stage of the solver. ``time_us``: market time of the round, or of the market's
     last load if no round has run since.
     """
 
     def __init__(self) -> None:
-        self.stranded: Sequence[pb.StrandedJob] = ()
+        self.stranded = 0
         self.unreachable = UnreachableJobs()
         self.stages_s: Mapping[str, float] = {}
         self.time_us = 0
 
-    def record(self, stranded: Sequence[pb.StrandedJob], without_courier: Iterable[str], now_us: int) -> None:
+    def record(self, without_courier: Sequence[str], now_us: int) -> None:
         """Record the outcome of a round. ``without_courier``: ids of all jobs that no eligible courier could reach."""
-        self.stranded, self.time_us = stranded, now_us
+        self.stranded, self.time_us = len(without_courier), now_us
         self.unreachable.after_round(without_courier, now_us)
 
     def record_stages(self, stages_s: Mapping[str, float]) -> None:

@@ -11,7 +11,7 @@ from dispatcher.core.errors import DispatchError, NotApplied
 from dispatcher.core.plugins import PluginError
 from dispatcher.core.times import SECOND, span
 from dispatcher.market import Round, queries
-from dispatcher.market.rounds.decide import stranded, without_candidates
+from dispatcher.market.rounds.decide import without_candidates
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
@@ -25,8 +25,6 @@ from services.worker.failures import Loop
 
 log = logging.getLogger(__name__)
 
-# The largest number of jobs without an eligible courier that operators see.
-MAX_STRANDED = 50
 # The largest number of rounds in one batch window, if items fail in each of them.
 MAX_ROUNDS = 6
 # Time limit of a search for failing items, in wall seconds. Items that it has not checked by then miss one round.
@@ -71,8 +69,8 @@ class Rounds:
         memory, opened_us = self._memory(), self._served.clock.now()
         round_ = memory.driver.open_round(memory.live_positions, opened_us, left_out)
         if round_ is None:
-            waiting = (job_id for job_id in queries.waiting_jobs(self._served.market) if job_id not in left_out.jobs)
-            self._last_round.record((), waiting, opened_us)
+            waiting = [job_id for job_id in queries.waiting_jobs(self._served.market) if job_id not in left_out.jobs]
+            self._last_round.record(waiting, opened_us)
             return NOTHING
         assignment = await self._solve(round_)
         if (router := self._served.routes.router) is not None:
@@ -86,8 +84,7 @@ class Rounds:
             failing.append(causes)
 
         events = memory.driver.settle_round(round_, assignment, self._served.clock.now(), on_failure)
-        unserved = stranded(round_, assignment, MAX_STRANDED), without_candidates(round_, assignment)
-        self._last_round.record(*unserved, opened_us)
+        self._last_round.record(without_candidates(round_, assignment), opened_us)
         try:
             self._served.apply_and_append(events, Loop.ROUND)
         except NotApplied as failure:
@@ -142,7 +139,6 @@ class Rounds:
         round_ = memory.driver.open_round(memory.live_positions, now, everything.without(NOTHING.union(*items)))
         if round_ is not None:
             assignment = await asyncio.to_thread(fall_back, round_.problem)
-            stranded(round_, assignment, MAX_STRANDED)
             # An offer that cannot be made is no failure here, because the real round sets its causes aside.
             memory.driver.settle_round(round_, assignment, now, on_failure=lambda _causes, _error: None)
 

@@ -4,37 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-import numpy as np
 from google.protobuf.duration_pb2 import Duration
 
 from dispatcher.core.times import SECOND, duration, timestamp
-from dispatcher.market import queries
 from dispatcher.measures import Measures
 from dispatcher.measures.accumulators import Histogram
-from dispatcher.measures.catalogue.automation.agreement import SecondOpinions
 from dispatcher.measures.catalogue.automation.decisions import Decisions
 from dispatcher.measures.catalogue.automation.etas import ExpectedTimes, TimeErrors
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
 from dispatcher.measures.catalogue.market import ClientWaits, Rounds
-from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
-from dispatcher.money.surge import NO_SURGE_PERCENT, SCALE
 from dispatcher.money.tariffs import saturated
-from geo.positions.cells import cell_name
-from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.worker.host.served_market import ServedMarket
-from services.worker.views.attention_sources import OverviewSources
-
-# The largest number of cells in the list of surge multipliers, the highest first.
-MAX_SURGE_CELLS = 100
 
 
-def market_view(sources: OverviewSources) -> pb.MarketView:
-    served = sources.served
+def market_view(served: ServedMarket) -> pb.MarketView:
     measures, now = served.measures, served.clock.now()
-    records, waits, rounds = measures.records, measures[ClientWaits], measures[Rounds]
-    spent_us = sources.readings.latest().time.phases_us
+    records, waits = measures.records, measures[ClientWaits]
     offers = dict(records.offers.outcomes) | {"open": len(records.offers.open)}
     view = pb.MarketView(
         market_id=served.market_id,
@@ -49,20 +36,14 @@ def market_view(sources: OverviewSources) -> pb.MarketView:
         wait_for_pickup=_distribution(waits.pickup),
         fares=_money(served, records.money.all_fares()),
         pay=_money(served, records.money.pay_without_tips()),
-        tax=_money(served, records.money.taxes.total()),
         jobs_placed=sum(records.jobs_placed.values()),
-        courier_free=duration(spent_us[WAITING]),
-        courier_to_pickup=duration(spent_us[EN_ROUTE] + spent_us[AT_PICKUP]),
-        courier_with_job=duration(spent_us[ON_JOB]),
         clock_speed=served.clock.speed,
         decisions=_decisions(measures),
         reviews=_reviews(served),
-        surge=_surge(served),
         pickup_time_error=_time_error(measures[ExpectedTimes].pickup),
         dropoff_time_error=_time_error(measures[ExpectedTimes].dropoff),
     )
-    last = rounds.last
-    if last is not None:
+    if (last := measures[Rounds].last) is not None:
         view.last_round.CopyFrom(
             pb.LastRound(
                 sequence=last.sequence,
@@ -72,18 +53,13 @@ def market_view(sources: OverviewSources) -> pb.MarketView:
                 offers=last.offers,
                 held=last.held,
                 bundled=last.bundled,
-                stranded=sources.last_round.stranded,
-                unmatched_gates=[
-                    offer_pb.FilterCount(gate=f"ELIGIBILITY_FILTER_{name.upper()}", removed=min(removed, 2**32 - 1))
-                    for name, removed in rounds.removed.items()
-                ],
             )
         )
     return view
 
 
 def _reviews(served: ServedMarket) -> pb.ReviewWork:
-    work, second = served.measures[ReviewWork], served.measures[SecondOpinions]
+    work = served.measures[ReviewWork]
     hours = work.seconds / 3600
     return pb.ReviewWork(
         opened=work.opened,
@@ -93,24 +69,7 @@ def _reviews(served: ServedMarket) -> pb.ReviewWork:
         time_spent=_seconds(work.seconds),
         pay=_money(served, work.pay_minor),
         pay_per_hour=_money(served, round(work.pay_minor / hours) if hours else 0),
-        second_opinion_rate=second.reviews / work.decided if work.decided else 0.0,
-        kappa=second.kappa(),
     )
-
-
-def _surge(served: ServedMarket) -> list[pb.CellSurge]:
-    field = queries.surge(served.market)
-    order = np.argsort(-field.percent, kind="stable")
-    rows = order[field.percent[order] != NO_SURGE_PERCENT][:MAX_SURGE_CELLS]
-    return [
-        pb.CellSurge(
-            cell=cell_name(int(field.cells[row])),
-            multiplier_percent=int(field.percent[row]),
-            demand=int(field.demand[row]) / SCALE,
-            supply=int(field.supply[row]) / SCALE,
-        )
-        for row in rows.tolist()
-    ]
 
 
 def _money(served: ServedMarket, minor_units: int) -> types_pb.Money:

@@ -7,7 +7,6 @@ from collections.abc import Collection
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.errors import NotFound
 from dispatcher.core.messages import copied
 from dispatcher.core.money import digits_of
 from dispatcher.core.times import micros, timestamp
@@ -15,14 +14,13 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import changed_sentences, short_notice
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
-from dispatcher.market.state.zone_queue import ZoneQueue, queue_place
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import difference
 from geo.zones.documents import BYTE_ORDER_MARK, MAX_NAMED
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.calls.call import Call
-from services.calls.caller import COURIER, REPRESENTATIVE
+from services.calls.caller import REPRESENTATIVE
 from services.runtime.steps import Steps
 from services.worker.host.idempotency import identity_of
 from services.worker.methods.language import language_of
@@ -54,7 +52,7 @@ class OversightService:
         self._attention = AttentionList(overview)
 
     async def get_market(self, _call: Call[pb.GetMarketRequest]) -> pb.GetMarketResponse:
-        return pb.GetMarketResponse(market=market_view(self._overview))
+        return pb.GetMarketResponse(market=market_view(self._served))
 
     async def get_policy(self, call: Call[pb.GetPolicyRequest]) -> pb.GetPolicyResponse:
         language = await language_of(call)
@@ -143,39 +141,6 @@ class OversightService:
             reason=request.reason,
         )
         return await self._served.submit(command, lambda _market: pb.SetBlockResponse())
-
-    async def get_queue(self, call: Call[pb.GetQueueRequest]) -> pb.GetQueueResponse:
-        """Return the queue of a zone. Couriers see their own id, and not those of the others."""
-        zone, caller = call.request.zone, call.caller
-
-        def view(market: Market) -> ZoneQueue:
-            if zone not in queries.zones(market).queue_numbers:
-                raise NotFound("queue zone", zone)
-            return queries.zone_queue(market, zone)
-
-        response, queue = pb.GetQueueResponse(), await self._served.read(view)
-        for courier_id in queue:
-            place = queue_place(zone, courier_id, queue)
-            if caller.role == COURIER and place.courier_id != caller.person_id:
-                place.ClearField("courier_id")
-            response.places.append(place)
-            # Let the event loop serve other calls, because each place lists all couriers who have left the queue.
-            await asyncio.sleep(0)
-        return response
-
-    async def check_plan(self, call: Call[pb.CheckPlanRequest]) -> pb.CheckPlanResponse:
-        """Check a plan. Couriers can only check jobs that they have accepted, because other drop-offs are hidden."""
-        served, request, now = self._served, call.request, self._served.clock.now()
-
-        def view(market: Market) -> pb.CheckPlanResponse:
-            updates = served.positions.moved(queries.online_couriers(market))
-            only_accepted = call.caller.role == COURIER
-            checked = market.check_plan(request.courier_id, request.stops, updates, now, only_accepted=only_accepted)
-            # The ETAs depend on the places of these clients.
-            call.report(*(queries.job(market, stop.job_id).client_id for stop in request.stops))
-            return checked
-
-        return await served.read(view)
 
     async def get_forecast(self, call: Call[pb.GetForecastRequest]) -> pb.GetForecastResponse:
         return await self._served.read(lambda market: queries.forecast(market, call.request, self._served.clock.now()))

@@ -66,7 +66,7 @@ def moment_of(sources: OverviewSources) -> Moment:
         sources.served.clock.now(),
         sources.served.clock.speed,
         sources.served.accepting,
-        len(sources.last_round.stranded),
+        sources.last_round.stranded,
         sources.last_round.stages_s,
     )
 

@@ -71,7 +71,7 @@ class Airport(Bench):
         return self.do(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64)))
 
     def line(self) -> list[str]:
-        return list(queries.zone_queue(self.market, "airport"))
+        return list(self.market.state.zone_queues.get("airport", ()))
 
 
 def why(bench: Bench, courier_id: str, job_id: str = "job", roads: Roads | None = None) -> pb.ExplainNoOfferResponse:

@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+import numpy as np
+
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market.job_model.stops import key_of
+from dispatcher.market.rounds.plan_checks import Plan, PlanProblem
+from dispatcher.market.state.positions import PositionDelta
 from gig.v1 import types_pb2
+from gig.v1.job_pb2 import PlanStop
 from tests.support.kit import HERE, Bench
 from tests.support.market.offers import sharing
 
@@ -37,3 +45,12 @@ def reserving() -> Bench:
     bench.place("b", "cy", dropoff=at(0, 600), load=THREE, pickup_after=timestamp(bench.now + 3600 * SECOND))
     bench.wait(0)
     return bench
+
+
+def checked_plan(bench: Bench, courier_id: str, stops: Sequence[PlanStop]) -> Plan:
+    """Return these stops with their ETAs, and the constraints that they break. They may belong to other jobs."""
+    state = bench.market.state
+    courier = state.courier(courier_id)
+    new = list(dict.fromkeys(stop.job_id for stop in stops if stop.job_id not in courier.job_ids))
+    problem = PlanProblem.of(state, courier, new, PositionDelta.none(), bench.now)
+    return problem.plan(np.array([problem.stops.index(key_of(stop)) for stop in stops], np.int64))

@@ -168,12 +168,12 @@ async def test_work_that_keeps_failing_pauses_and_stops_no_other_work(pool, capl
                 market.clock.wait(0.25)
         assert 1 < market.host.failures.counts[loop] <= 4
         assert sum("incident" in message and "failed while" in message for message in caplog.messages) == 1
-        assert queries.zone_queue(market.host.market, "busy") or queries.surge(market.host.market).cells.size
+        assert market.host.market.state.zone_queues.get("busy", ()) or queries.surge(market.host.market).cells.size
         await market.round()
         assert market.jobs(OFFERED) == ALL_JOBS
         market.clock.wait(10)
         await market.tick()
-        assert queries.zone_queue(market.host.market, "busy")
+        assert market.host.market.state.zone_queues.get("busy", ())
         assert queries.surge(market.host.market).cells.size
 
 

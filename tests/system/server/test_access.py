@@ -166,10 +166,6 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "OversightService/SetBlock": oversight_pb.SetBlockRequest(
             request_id="cross", operator_id=person, client_id="a", courier_id="b", reason="asked for it"
         ),
-        "OversightService/GetQueue": oversight_pb.GetQueueRequest(zone="airport"),
-        "OversightService/CheckPlan": oversight_pb.CheckPlanRequest(
-            courier_id=person, stops=[{"job_id": "x", "kind": 1}]
-        ),
         "OversightService/OpenReview": oversight_pb.OpenReviewRequest(
             request_id="cross", operator_id=person, subject_id="a", statement="look"
         ),

@@ -34,7 +34,6 @@ from tests.support.kit import PNG, spec
 from tests.support.signing import caller
 from tests.support.steps import export
 from tests.support.stream import CourierClient, place_request
-from tests.support.zones import collection, square
 from tests.system.server.test_policy_commands import at
 
 
@@ -126,12 +125,8 @@ AUDITED = sorted((path, role) for path, rule in {**RULES, **PAGES}.items() for r
 
 @pytest.fixture(scope="module")
 async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, str]]:
-    """Prepare a courier with a job, another job with a photo, a waiting job, a review, and an empty queue zone."""
+    """Prepare a courier with a job, another job with a photo, a waiting job and a review."""
     at_, far, elsewhere = (35.0, 150.0), (37.0, 150.0), (39.0, 150.0)
-    square_ = square(100, 80, 1, name="audited", rule="queue")
-    await oversight.SetZones(
-        oversight_pb.SetZonesRequest(request_id="audit", operator_id="op", geojson=collection(square_))
-    )
     bo = CourierClient(couriers, "audited-bo")
     await bo.online(at_)
     job = (await jobs.PlaceJob(place_request("audited-ann", at_))).job.job_id
@@ -238,7 +233,6 @@ async def request_for(
         "TransparencyService/ExplainWait": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainNoOffer": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainDecision": {"decision_id": dealings["price"]},
-        "OversightService/GetQueue": {"zone": "audited"},
         "OversightService/OpenReview": {
             "operator_id": reader,
             "subject_id": f"{reader}-of",
@@ -268,9 +262,6 @@ async def request_for(
         return order, {"audited-shop"}
     if path == "JobService/ImportJobs":
         return type(request)(request_id=f"audit-{reader}", client_id="audited-shop", content=b"to\nx"), {"audited-shop"}
-    if path == "OversightService/CheckPlan":
-        request.stops.add(job_id=dealings["job"], kind=1)
-        request.stops.add(job_id=dealings["job"], kind=2)
     names = {field.name: field for field in request.DESCRIPTOR.fields}
     about = "audited-ann" if METHOD_TABLE[path].access.looked_up else "audited-bo"
     about = found.get("client_id", found.get("subject_id", about))
@@ -295,7 +286,6 @@ async def request_for(
         setattr(request, name, enum.values_by_name[value].number if enum is not None else value)
     # Expected times and lines depend on the places of the client, and a photo shows the work of the courier.
     others = {
-        "OversightService/CheckPlan": {"audited-ann"},
         "JobService/GetProof": {"audited-di"},
         "CourierService/GetPlanRoute": {"audited-ann"},
         "OperationsService/ListCandidates": {"audited-ann"},

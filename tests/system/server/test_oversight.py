@@ -16,9 +16,9 @@ from typer.testing import CliRunner
 from dispatcher import policy
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_pb2, offer_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import offer_pb2
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import oversight_service_pb2_grpc as rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -82,7 +82,7 @@ async def test_a_new_policy_and_new_zones_apply_from_the_next_decision(own: Serv
         # As a text editor may save it.
         draw.request_id, draw.geojson = "x", f"\ufeff{long}"
         assert [(await oversight.SetZones(draw)).zones for _ in range(2)] == [201, 201]
-        assert not (await oversight.GetQueue(pb.GetQueueRequest(zone="z199"))).places
+        assert "z199" in (await oversight.GetZones(pb.GetZonesRequest())).geojson
         bows = [square(0, 0, 1, name=f"bow{number}") for number in range(25)]
         for bow in bows:
             bow["geometry"]["coordinates"] = [[[0, 0], [1, 1], [1, 0], [0, 1], [0, 0]]]
@@ -140,7 +140,7 @@ async def test_operators_check_zones_before_they_publish_them_and_return_to_earl
         assert unknown.value.code() is grpc.StatusCode.NOT_FOUND
 
 
-async def test_queues_blocks_and_plan_checks_work_over_grpc(own: ServerProcess) -> None:
+async def test_queues_and_blocks_work_over_grpc(own: ServerProcess) -> None:
     async with signed_channel(own.target, own.wallet) as channel:
         oversight, jobs = rpc.OversightServiceStub(channel), job_rpc.JobServiceStub(channel)
         queueing = policy.load("plain")
@@ -152,31 +152,21 @@ async def test_queues_blocks_and_plan_checks_work_over_grpc(own: ServerProcess) 
         )
         bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo", own.wallet)
         await bo.online((0.5, 0.5))
-        places: list[courier_pb.QueuePlace] = []
-        while not places:  # zones are observed every few seconds
-            places = list((await oversight.GetQueue(pb.GetQueueRequest(zone="airport"))).places)
-        assert (places[0].courier_id, [rank.ahead for rank in places[0].ranks]) == ("bo", [0])
-        with pytest.raises(grpc.aio.AioRpcError) as refused:
-            await oversight.GetQueue(pb.GetQueueRequest(zone="harbour"))
-        assert refused.value.code() is grpc.StatusCode.NOT_FOUND
+        place = courier_pb.QueuePlace()
+        while not place.zone:  # zones are observed every few seconds
+            found = await courier_rpc.CourierServiceStub(channel).GetCourier(
+                courier_pb.GetCourierRequest(courier_id="bo")
+            )
+            place = found.courier.queue
+        assert (place.zone, place.courier_id, [rank.ahead for rank in place.ranks]) == ("airport", "bo", [0])
         block = pb.SetBlockRequest(
             request_id="block", operator_id="op", client_id="ann", courier_id="bo", blocked=True, reason="asked for it"
         )
         await oversight.SetBlock(block)
         job = (await jobs.PlaceJob(place_request("ann", (0.5, 0.5), 3))).job
-        stops = [job_pb2.PlanStop(job_id=job.job_id, kind=kind) for kind in (1, 2)]
         waits = transparency_rpc.TransparencyServiceStub(channel)
         why = await waits.ExplainWait(transparency_pb.ExplainWaitRequest(job_id=job.job_id))
         assert [(count.gate, count.removed) for count in why.gates] == [(offer_pb2.ELIGIBILITY_FILTER_BLOCKED, 1)]
-        shown: set[str] = set()
-        while job.job_id not in shown:  # until the next round
-            stranded = (await oversight.GetMarket(pb.GetMarketRequest())).market.last_round.stranded
-            shown = {one.job_id for one in stranded}
-        check = pb.CheckPlanRequest(courier_id="bo", stops=stops)
-        checked = await oversight.CheckPlan(check, metadata=own.wallet.of("operator", "olu"))
-        assert [violation.constraint for violation in checked.violations] == ["excluded"]
-        assert "blocked from matches" in checked.violations[0].sentence
-        assert checked.stops[0].expected_time.seconds < checked.stops[1].expected_time.seconds
         bo.cut()
 
 

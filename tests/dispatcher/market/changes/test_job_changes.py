@@ -37,6 +37,7 @@ from tests.support.market.changes import (
     state_of,
 )
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
+from tests.support.market.plans import checked_plan
 from tests.support.zones import collection, square
 
 
@@ -386,8 +387,8 @@ def test_after_any_changes_the_plan_is_valid_and_the_log_rebuilds_the_market(cho
         open_stops = [one.number for one in courier.plan if one.kind == job_pb2.STOP_KIND_BETWEEN]
         assert open_stops == sorted(open_stops)
         if courier.plan:
-            checked = bench.market.check_plan("bo", courier.plan, PositionDelta.none(), bench.now)
-            names = {one.constraint for one in checked.violations}
+            checked = checked_plan(bench, "bo", courier.plan)
+            names = {one.constraint for one in checked.broken}
             assert not names & {"missing_stop", "pickup_before_dropoff", "capacity_persons"}
     assert violations(bench.log) == []
     assert check_ledger(bench.log)[1] == []

@@ -27,4 +27,4 @@ def test_a_queue_can_be_read_by_any_valid_name(name: str | int) -> None:
     except ZoneError:
         return
     (zone,) = zones.zones
-    assert violations_of(pb.GetQueueRequest(zone=zone.name)) == []
+    assert violations_of(pb.GetForecastRequest(area=zone.name)) == []

@@ -84,7 +84,7 @@ def test_couriers_in_a_queue_zone_are_found_without_any_call() -> None:
     bench.online()
     driver, phones = Driver(bench.market, bench.now), Phones(bench)
     step(driver, bench, phones)
-    assert list(queries.zone_queue(bench.market, "airport")) == ["bo"]
+    assert list(bench.market.state.zone_queues.get("airport", ())) == ["bo"]
 
 
 def test_queues_are_the_same_after_a_reload() -> None:
@@ -97,7 +97,7 @@ def test_queues_are_the_same_after_a_reload() -> None:
     away = SimulatedPositions(lambda: bench.market, lambda _now_us: outside)
     for events in Driver(bench.market, bench.now).step(away, bench.now + SECOND):
         bench.take(events)
-    assert list(queries.zone_queue(bench.market, "airport")) == ["bo"]
+    assert list(bench.market.state.zone_queues.get("airport", ())) == ["bo"]
 
 
 def test_surge_is_updated_without_a_round() -> None:

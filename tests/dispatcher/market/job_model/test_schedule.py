@@ -15,12 +15,12 @@ from dispatcher.market import queries
 from dispatcher.market.job_model.stops import FIRST, LAST, field_of, stops_of, with_stops
 from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.rounds.waits import UnreachableJobs
-from dispatcher.market.state.positions import PositionDelta
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, snapshot_pb2, types_pb2
 from gig.v1.job_service_pb2 import Dropoff
 from tests.support.kit import HERE, START, Bench, north, spec, stop
 from tests.support.market.changes import accept, answer, dropoff, quote
+from tests.support.market.plans import checked_plan
 
 HOUR = 3600 * SECOND
 DELIVERY = types_pb2.JOB_KIND_DELIVERY
@@ -268,7 +268,7 @@ def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[job_pb2.St
     bench = accepted(with_stops(order(), stops), preset)
     job, plan = bench.job(), queries.courier(bench.market, "bo").plan
     offer = next(event.offer_made.offer for event in bench.log if event.HasField("offer_made"))
-    checked = bench.market.check_plan("bo", plan, PositionDelta.none(), bench.now)
+    checked = checked_plan(bench, "bo", plan)
     times = [micros(one.expected_time) for one in plan]
     for other in (offer.plan, checked.stops):
         assert [micros(one.expected_time) for one in other] == pytest.approx(times, abs=len(stops) * SECOND)

@@ -7,11 +7,12 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
-from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import LAST
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, START, THERE, Bench, place_at, stop
 from tests.support.market.offers import sharing
+from tests.support.market.plans import checked_plan
 
 FIRST, SECOND_STOP = (40.753, -73.985), (40.757, -73.973)
 SOON, LATER = timestamp(START + 60 * SECOND), timestamp(START + 900 * SECOND)
@@ -195,8 +196,8 @@ def test_a_rider_joins_between_the_stops_of_another_ride() -> None:
     assert [(one.job_id, one.kind) for one in offer.plan][-1] == ("ann's", job_pb2.STOP_KIND_DROPOFF)
     assert len(offer.plan) == 4
     bench.answer(offer.offer_id)
-    checked = bench.market.check_plan("bo", queries.courier(bench.market, "bo").plan, PositionDelta.none(), bench.now)
-    assert not checked.violations
+    checked = checked_plan(bench, "bo", queries.courier(bench.market, "bo").plan)
+    assert not checked.broken
 
 
 def test_the_log_of_jobs_with_stops_rebuilds_the_market() -> None:

@@ -6,7 +6,6 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market import PositionDelta, queries
 from dispatcher.measures import Measures
@@ -17,6 +16,7 @@ from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
 from matching.solve.round import solve
 from tests.support.kit import Bench, north, place_at
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
+from tests.support.market.plans import checked_plan
 from tests.support.zones import collection, square
 
 BEYOND = (40.75, -73.930)
@@ -176,47 +176,18 @@ def test_a_plan_check_lists_each_violated_constraint_with_its_amount() -> None:
     bench.place("cy's", client_id="cy", pickup=(40.80, -73.990), dropoff=(40.80, -73.960))
     before = bench.market.snapshot()
     proposed = stops(("cy's", PICKUP), ("cy's", DROPOFF), ("ann's", DROPOFF))
-    checked = bench.market.check_plan("bo", proposed, PositionDelta.none(), bench.now)
-    found = {(violation.constraint, violation.job_id): violation for violation in checked.violations}
+    checked = checked_plan(bench, "bo", proposed)
+    found = {(violation.constraint, violation.job_id): violation for violation in checked.broken}
     assert found["ride", "ann's"].amount > 60
-    assert all("ann's" in v.sentence or "cy's" in v.sentence for v in checked.violations)
+    assert all("ann's" in v.sentence or "cy's" in v.sentence for v in checked.broken)
     assert [micros(stop.expected_time) for stop in checked.stops] == sorted(
         micros(s.expected_time) for s in checked.stops
     )
     assert bench.market.snapshot() == before
-    good = bench.market.check_plan("bo", stops(("ann's", DROPOFF)), PositionDelta.none(), bench.now)
-    assert list(good.violations) == []
-    left_out = bench.market.check_plan(
-        "bo", stops(("cy's", PICKUP), ("cy's", DROPOFF)), PositionDelta.none(), bench.now
-    )
-    assert ("missing_stop", "ann's") in {(v.constraint, v.job_id) for v in left_out.violations}
-
-
-@pytest.mark.parametrize(
-    ("rows", "message"),
-    [
-        ([("ann's", PICKUP)], "it is already done"),
-        ([("ann's", DROPOFF), ("ann's", DROPOFF)], "twice"),
-        ([("ann's", 0)], "must be pickup, drop-off or between"),
-    ],
-)
-def test_an_invalid_plan_is_refused_with_its_field(rows, message) -> None:
-    bench = riding()
-    with pytest.raises(InvalidField, match=message) as refused:
-        bench.market.check_plan("bo", stops(*rows), PositionDelta.none(), bench.now)
-    assert refused.value.field.startswith("stops")
-
-
-def test_a_courier_can_only_check_jobs_that_they_have_accepted() -> None:
-    bench = riding()
-    bench.place("cy's", client_id="cy")
-    for job_id in ("cy's", "unknown"):
-        with pytest.raises(WrongState, match="jobs that you have accepted"):
-            bench.market.check_plan(
-                "bo", stops(("ann's", DROPOFF), (job_id, DROPOFF)), PositionDelta.none(), bench.now, only_accepted=True
-            )
-    accepted = stops(("ann's", DROPOFF))
-    assert bench.market.check_plan("bo", accepted, PositionDelta.none(), bench.now, only_accepted=True).stops
+    good = checked_plan(bench, "bo", stops(("ann's", DROPOFF)))
+    assert list(good.broken) == []
+    left_out = checked_plan(bench, "bo", stops(("cy's", PICKUP), ("cy's", DROPOFF)))
+    assert ("missing_stop", "ann's") in {(v.constraint, v.job_id) for v in left_out.broken}
 
 
 def test_a_courier_with_a_very_long_plan_gets_no_more_offers() -> None:

@@ -18,6 +18,7 @@ from matching.filters.registry import EligibilityFilter
 from matching.solve.candidates import eligible_pairs
 from matching.solve.round import solve
 from tests.support.kit import HERE, Bench
+from tests.support.market.plans import checked_plan
 
 NAMES = [f"skill_{number}" for number in range(400)]
 SETS = st.lists(st.frozensets(st.sampled_from(NAMES), max_size=16), min_size=1, max_size=12)
@@ -97,8 +98,8 @@ def test_a_checked_plan_counts_the_skills_that_the_courier_lacks(lacking: int) -
     found = check_plan(opened.problem, 0, np.array([0]), np.array([0, 1])).violations
     assert [found_.amount for found_ in found if found_.constraint.name == "skills"] == ([lacking] if lacking else [])
     stops = [job_pb2.PlanStop(job_id="job-0", kind=kind) for kind in (1, 2)]
-    answer = bench.market.check_plan("courier-0", stops, PositionDelta.none(), bench.now)
-    assert sum(v.constraint == "skills" for v in answer.violations) == bool(lacking)
+    answer = checked_plan(bench, "courier-0", stops)
+    assert sum(v.constraint == "skills" for v in answer.broken) == bool(lacking)
 
 
 def test_a_folded_market_makes_the_same_offers() -> None:

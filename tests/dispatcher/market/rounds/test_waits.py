@@ -8,9 +8,7 @@ from dispatcher import policy
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.market import PositionDelta
-from dispatcher.market.rounds.decide import stranded
 from gig.v1 import offer_pb2, types_pb2
-from matching.solve.round import solve
 from tests.support.kit import HERE, Bench
 from tests.support.translations import check_translated
 
@@ -56,14 +54,6 @@ def test_the_explanation_follows_the_language() -> None:
     found = bench.market.explain_wait("job", PositionDelta.none(), bench.now, language=CATALOGUE.language("de"))
     assert found.sentence.startswith("Kein Kurier kann diesen Auftrag übernehmen. Nicht geeignet: 2 zu weit vom ")
     check_translated(explained(bench).sentence, found.sentence)
-
-
-def test_the_operator_sees_the_same_counts_for_the_round() -> None:
-    bench = crowd()
-    opened = bench.market.problem(PositionDelta.none(), bench.now)
-    (found,) = stranded(opened, solve(opened.problem), 10)
-    assert found.job_id == "job"
-    assert {(g.gate, g.removed) for g in found.gates} == {(g.gate, g.removed) for g in explained(bench).gates}
 
 
 def test_the_explanation_says_how_many_couriers_can_take_the_job() -> None:

@@ -90,15 +90,3 @@ def test_a_queue_drops_departures_that_are_no_longer_needed() -> None:
         queue.leave(f"after-{number}", number)
     assert not couriers.save_departures("airport", queue)
     assert len(queue._departures) < 200
-
-
-def test_a_copy_does_not_change_with_the_queue() -> None:
-    queue = ZoneQueue()
-    for number in range(4):
-        queue.join(f"courier-{number}", number)
-    queue.leave("courier-0", 5)
-    copy = queue.copy()
-    before = {name: copy.ranks(name) for name in copy}
-    queue.leave("courier-1", 6)
-    queue.join("courier-9", 7)
-    assert {name: copy.ranks(name) for name in copy} == before
