@@ -40,7 +40,7 @@ UNITS = {
     "tests/system/research/test_experiments.py": 50,
     "tests/system/research/test_calibrated_city.py": 50,
     "tests/system/research/test_scarce_days.py": 35,
-    "tests/system/observe/test_dashboards.py": 50,
+    "tests/system/observe/test_dashboards.py": 25,
     f"{TUTORIALS}[docs/guides/experiments.md]": 20,
     "tests/system/examples/test_examples.py": 45,
     "tests/system/feed/test_commands.py": 20,

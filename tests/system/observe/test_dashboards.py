@@ -1,43 +1,48 @@
-"""Dashboards and rules show the data of a real market, with a large fleet and with a small one."""
+"""Dashboards and rules show the data of a market, with a large fleet and with a small one.
+
+The measures come from a fixed log, and the other metrics from a server. promtool gets all samples with fixed times, and
+runs the rules and the queries. So no result depends on the moments at which a Prometheus scrapes.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import shutil
+import json
+import re
 import subprocess
-import urllib.request
-from dataclasses import dataclass, replace
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from time import time
-from typing import Any
-from zoneinfo import ZoneInfo
 
 import numpy as np
 import pytest
 import yaml
+from prometheus_client import generate_latest
+from prometheus_client.parser import text_string_to_metric_families
+from prometheus_client.samples import Sample
 
-from dispatcher.core.time_zones import period_around
-from dispatcher.core.times import SECOND, WEEK_US
-from gig.v1.oversight_service_pb2 import MarketView
-from gig.v1.transparency_service_pb2 import REVIEW_OUTCOME_OVERTURNED
-from load_tests.load.demo.demonstration import Demonstration, DemoSettings
-from load_tests.load.people.scenario import LoadScenario
-from load_tests.load.processes.server import ServerProcess, data_directory, free_port
-from load_tests.research.cities.city import GeneratedCity
-from services.client import OperatorClient
+from dispatcher.core.times import SECOND, micros
+from dispatcher.measures import Measures, Reading
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1.events_pb2 import Event
+from load_tests.load.processes.server import ServerProcess, free_port
+from load_tests.research.simulation.busy_market import BusyMarket
 from services.local import prometheus
+from services.local.postgres import EmbeddedPostgres
+from services.worker.metrics import MeasureCollector
 from tests.support.patience import patient_policy
+from tests.support.signing import signed_channel
+from tests.support.stream import CourierClient, place_request
 from tests.support.tools import require_program
+from tests.system.in_process import serving
 from tests.system.observe.client import PrometheusClient
 from tests.system.observe.stored import DASHBOARDS, MOST_SERIES, OBSERVE, PANELS, TITLED, filled, no_value, queries
 
-SPEED = 300.0
-# Couriers need half an hour of market time under each of two policies, also if a busy machine starts them late.
-LARGE = DemoSettings(18.0, 30, 2.0, 7, bicycles=True, governs=True)
-SMALL = DemoSettings(16.0, 5, 0.5, 7, bicycles=False)
-# The time of the last scrape, if the last ones have succeeded. On a busy machine one can time out, which hides all
-# series from its start on. So a query of the present time can lose its result later.
-SCRAPED = "max(timestamp(up)) and on() (min_over_time(up[3s]) == 1)"
+MARKET, HERE = "main", (40.75, -73.98)
+# The market time between two scrapes. For Prometheus, they are a minute apart.
+STEP_US = 300 * SECOND
 # The cluster's dashboard is in tests/system/cluster/test_monitoring.py.
 SHOWN = [panel for uid, panels in PANELS.items() if uid != "gig-cluster" for panel in panels]
 RECORDED = [
@@ -45,15 +50,13 @@ RECORDED = [
     for group in yaml.safe_load((OBSERVE / "rules/recording.yml").read_text())["groups"]
     for rule in group["rules"]
 ]
-# One from each group with rules that read the last scrape alone. The other rules read a range, and outlast a failure.
-WITHOUT_RANGE = ("gig:explanation_coverage:ratio", "gig:information_at_offer:ratio")
 COUNTERS = {
-    "events": "gig_log_events_total",
     "jobs": "sum(gig_jobs_placed_total)",
     "pay": 'sum(gig_pay_minor_total{line!="tip"})',
     "minor units": "gig_currency_minor_units",
 }
-# What panels can say after a demonstration with the large fleet.
+MISSING_DATA = 'ALERTS{alertname=~"DecisionsUnexplained|OffersIncomplete|ServerDown|MeasuresMissing"}'
+# What panels can say after the log of the large fleet.
 NO_SUCH_EVENTS = {
     "No alert is firing",
     "Nothing needs attention",
@@ -66,177 +69,150 @@ NO_SUCH_EVENTS = {
 }
 
 
+# The value of each series.
+Scrape = dict[str, float]
+
+
+# --- Scrapes
+
+
+@pytest.fixture(scope="module")
+async def server(postgres: EmbeddedPostgres, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ServerProcess]:
+    async with serving(postgres, market=MARKET, policy=patient_policy(tmp_path_factory.mktemp("policy"))) as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+async def exported(server: ServerProcess) -> list[str]:
+    """The server's metrics after one offer, and after another one."""
+    pages, couriers = [], []
+    async with signed_channel(server.target, server.wallet) as channel:
+        for name in ("bo", "cy"):
+            couriers.append(CourierClient(courier_rpc.CourierServiceStub(channel), name, server.wallet))
+            await couriers[-1].online(HERE)
+            await job_rpc.JobServiceStub(channel).PlaceJob(place_request(f"client-of-{name}", HERE))
+            await couriers[-1].accept((await couriers[-1].offer()).offer_id)
+            pages.append(await server.exported())
+    return pages
+
+
+def measured(log: Sequence[Event]) -> tuple[list[str], Measures]:
+    """Return the measures as a server exports them at each step of a log and at its end, and the measures."""
+    measures, pages, due_us = Measures(), [], micros(log[0].time) + STEP_US
+    collector = MeasureCollector(lambda: {MARKET: Reading(measures)})
+    for event in log:
+        while micros(event.time) > due_us:
+            measures.bring_to(due_us)
+            pages.append(generate_latest(collector).decode())
+            due_us += STEP_US
+        measures.apply(event)
+    measures.bring_to(due_us)
+    return [*pages, generate_latest(collector).decode()], measures
+
+
+def scrape_of(page: str, without: str = "") -> Scrape:
+    """Return the samples of a page of metrics, but not of the metrics that the page ``without`` has too."""
+    others = {family.name for family in text_string_to_metric_families(without)}
+    families = (family for family in text_string_to_metric_families(page) if family.name not in others)
+    return {series_of(sample): sample.value for family in families for sample in family.samples}
+
+
+def series_of(sample: Sample) -> str:
+    labels = ",".join(f"{name}={json.dumps(text)}" for name, text in sample.labels.items())
+    return f"{sample.name}{{{labels}}}"
+
+
+# --- Queries
+
+# promtool prints a result only if it is not the expected one. Each query ends with its number, in a comment.
+UNEXPECTED = re.compile(r'expr: ".*# (\d+)", time: \w+,\s+exp: nil\s+got: (.*)')
+
+
+def evaluate(scrapes: Sequence[Scrape], exprs: Iterable[str], folder: Path) -> dict[str, list[float]]:
+    """Return the values of each query at the last scrape. Fail if a query or a rule has an error."""
+    exprs, end = list(exprs), f"{len(scrapes) - 1}m"
+    series = [
+        {"series": name, "values": " ".join(f"{scrape[name]:f}" if name in scrape else "_" for scrape in scrapes)}
+        for name in set().union(*scrapes)
+    ]
+    cases = [{"expr": f"{expr} # {number}", "eval_time": end} for number, expr in enumerate(exprs)]
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": cases}
+    path = folder / "test.yml"
+    path.write_text(json.dumps({"rule_files": [*map(str, OBSERVE.glob("rules/*.yml"))], "tests": [test]}))
+    done = subprocess.run([require_program("promtool"), "test", "rules", str(path)], capture_output=True, text=True)
+    output, values = done.stdout + done.stderr, defaultdict(list)
+    assert UNEXPECTED.sub("", output).split() == ["Unit", "Testing:", str(path), "FAILED:"], output
+    for number, samples in UNEXPECTED.findall(output):
+        values[exprs[int(number)]] = [float(value) for value in re.findall(r"} ([^\s,]+)", samples)]
+    return {expr: values[expr] for expr in exprs}
+
+
 @dataclass(frozen=True, slots=True)
 class Watched:
-    """What a Prometheus has seen of a demonstration.
+    """A market, its last page of measures, and the values of each query."""
 
-    ``panels``: the values by title and legend. ``counted``: COUNTERS, before the next job or payment of ``market``.
-    """
+    log: list[Event]
+    measures: Measures
+    page: str
+    values: dict[str, list[float]]
 
-    market: MarketView
-    panels: dict[str, dict[str, list[float]]]
-    counted: dict[str, list[float]]
-    recorded: dict[str, list[float]]
-    rules: list[dict[str, Any]]
-    promtool_output: str
+    @property
+    def panels(self) -> dict[str, list[list[float]]]:
+        """The values of the queries of each panel, by its title."""
+        return {panel["title"]: [self.values[expr] for expr in queries(panel, MARKET).values()] for panel in SHOWN}
 
     def empty(self) -> list[str]:
         """Return the titles of the panels of which a query has no result."""
-        return [title for title, lines in self.panels.items() if not all(lines.values())]
+        return [title for title, lines in self.panels.items() if not all(lines)]
 
 
-async def _until_two_policies_are_compared(server: ServerProcess, client: PrometheusClient) -> None:
-    """Give the couriers, who stay online, half an hour under two policies if a busy machine has left them less."""
-    load = LoadScenario(server.target, server.wallet, 0)
-    await load.connect()
-    try:
-        operator = load.people.operator()
-        for attempt in range(4):
-            if client.values("gig_policy_losers_ratio"):
-                return
-            if attempt:
-                policy = (await operator.policy()).policy
-                policy.description = f"The same rules, {attempt}."
-                await operator.set_policy(policy)
-            await load.clock.sleep_until(load.clock.seconds() + 2_700)
-    finally:
-        await load.close()
+def watch(market: BusyMarket, exported: list[str], folder: Path) -> Watched:
+    """Run a market, and evaluate everything that the tests ask. The server's second page is the last scrape."""
+    log = market.run()
+    pages, measures = measured(log)
+    before, after = (scrape_of(page, without=pages[-1]) | {'up{job="gig-dispatch"}': 1} for page in exported)
+    scrapes = [*(scrape_of(page) | before for page in pages[:-1]), scrape_of(pages[-1]) | after]
+    shown = [expr for panel in SHOWN for expr in queries(panel, MARKET).values()]
+    marks = [filled(mark["expr"], MARKET) for mark in DASHBOARDS["gig-market"]["annotations"]["list"]]
+    exprs = [*shown, *marks, *RECORDED, *COUNTERS.values(), MISSING_DATA]
+    return Watched(log, measures, pages[-1], evaluate(scrapes, exprs, folder))
 
 
-def _decide_a_review(server: ServerProcess, client: PrometheusClient) -> None:
-    """Decide a review, because a short demonstration may end before its reviewers have decided one."""
-
-    def calls_of(role: str, name: str) -> OperatorClient:
-        return OperatorClient(server.target, name, server.wallet.token(role, name))
-
-    with calls_of("operator", "olu") as operator:
-        review = operator.open_review("someone", "a complaint by phone")
-    for name in ("first", "second"):  # some reviews need a second opinion
-        if not review.outcome:
-            with calls_of("reviewer", name) as reviewer:
-                reviewer.claim_review(review.review_id)
-                review = reviewer.decide_review(
-                    review.review_id, REVIEW_OUTCOME_OVERTURNED, "the complaint is unfounded"
-                )
-    client.wait_until("gig:meaningful_review:ratio >= 0")
+@pytest.fixture(scope="module")
+def large(exported: list[str], tmp_path_factory: pytest.TempPathFactory) -> Watched:
+    return watch(BusyMarket(couriers=30, jobs_an_hour=240, hours=1.5), exported, tmp_path_factory.mktemp("large"))
 
 
-def _between_payments(server: ServerProcess, client: PrometheusClient) -> tuple[MarketView, dict[str, list[float]]]:
-    """Return the market and the scraped COUNTERS. Jobs and shifts still end after a demonstration, so try again."""
-    with OperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as operator:
-        while True:
-            market = operator.market()
-            (moment,) = client.wait_until(f"{SCRAPED} and on() ({COUNTERS['events']} >= {market.sequence})")
-            counted = {name: client.values(expr, str(moment)) for name, expr in COUNTERS.items()}
-            later = operator.market()  # rounds go on while jobs wait, so the sequence may never rest
-            if (later.jobs_placed, later.pay) == (market.jobs_placed, market.pay):
-                return market, counted
+@pytest.fixture(scope="module")
+def small(exported: list[str], tmp_path_factory: pytest.TempPathFactory) -> Watched:
+    return watch(BusyMarket(couriers=5, jobs_an_hour=30, hours=1.5), exported, tmp_path_factory.mktemp("small"))
 
 
-def _settled_moment(client: PrometheusClient) -> str:
-    """Return a time at which the series and the rules' results show everything that has happened until now.
-
-    A failed scrape also hides the results of rules, until they are evaluated again. A busy machine can skip several
-    evaluations. So wait for a scrape, an evaluation and another scrape, without a failure in between.
-    """
-    while True:
-        (first,) = client.wait_until(f"({SCRAPED}) > {time()}")
-        scraped = time()
-        for rule in WITHOUT_RANGE:
-            client.wait_until(f"timestamp({rule}) > {scraped}")
-        (last,) = client.wait_until(f"({SCRAPED}) > {time()}")
-        if client.values(f"min_over_time(up[{round((last - first) * 1000)}ms]) == 1", str(last)):
-            return str(last)
+# --- Promises
 
 
-def _read(server: ServerProcess, client: PrometheusClient, market: str) -> Watched:
-    with urllib.request.urlopen(f"http://127.0.0.1:{server.http_port}/metrics", timeout=10) as answer:
-        exported = answer.read().decode()
-    command = [require_program("promtool"), "check", "metrics"]
-    checked = subprocess.run(command, input=exported, capture_output=True, text=True)
-    moment = _settled_moment(client)
-    for mark in DASHBOARDS["gig-market"]["annotations"]["list"]:
-        client.values(filled(mark["expr"], market))  # raises if Prometheus refuses the query
-    panels = {
-        panel["title"]: {legend: client.values(expr, moment) for legend, expr in queries(panel, market).items()}
-        for panel in SHOWN
-    }
-    recorded = {name: client.values(name, moment) for name in RECORDED}
-    rules = [rule for group in client.get("rules")["data"]["groups"] for rule in group["rules"]]
-    view, counted = _between_payments(server, client)
-    return Watched(view, panels, counted, recorded, rules, checked.stdout + checked.stderr)
-
-
-def _zone_with_a_day_left_this_week() -> str:
-    """Return a time zone in which the week does not end during a demonstration, which would empty the weekly panels."""
-    now_us = round(time() * SECOND)
-    far_apart = ("Pacific/Kiritimati", "Pacific/Pago_Pago")  # by 25 hours
-    return max(far_apart, key=lambda name: period_around(now_us, WEEK_US, ZoneInfo(name))[1])
-
-
-async def _demonstrate(program: str, folder: Path, plan: DemoSettings) -> Watched | None:
-    """Return what Prometheus has seen, or None if a busy machine has completed too few jobs to show rates."""
-    city = GeneratedCity(np.random.default_rng(7))
-    zones = folder / "zones.geojson"
-    zones.write_text(city.zones_geojson, "utf-8")
-    server = ServerProcess(
-        *("--policy", patient_policy(folder), "--clock-speed", f"{SPEED:g}", "--zones", str(zones)),
-        *("--time-zone", _zone_with_a_day_left_this_week()),
-        data_dir=folder,
-        output=folder / "server.log",
-    )
-    await server.start()
+async def test_prometheus_scrapes_a_server(server: ServerProcess, tmp_path: Path) -> None:
     source, port = prometheus.Source(f"127.0.0.1:{server.http_port}"), free_port()
-    watcher = prometheus.start(program, folder / "prometheus", source, port, "1s")
-    try:
-        client = PrometheusClient(port)
-        client.wait_until("gig_policy_version")
-        result = await Demonstration(server.target, server.wallet, city, plan, lambda *_: None).run(asyncio.Event())
-        assert result.states["lost"] == 0
-        if result.states["completed"] < 2 * plan.couriers:
-            return None
-        if plan.governs:
-            await _until_two_policies_are_compared(server, client)
-            await asyncio.to_thread(_decide_a_review, server, client)
-        return await asyncio.to_thread(_read, server, client, result.market.market_id)
-    finally:
-        watcher.terminate()
-        watcher.wait()
-        await server.stop()
+    with prometheus.start(require_program("prometheus"), tmp_path, source, port, "1s") as watcher:
+        try:
+            assert await asyncio.to_thread(PrometheusClient(port).wait_until, "gig_policy_version") == [1]
+        finally:
+            watcher.terminate()
 
 
-def _watch(plan: DemoSettings) -> Watched:
-    for factor in (1, 2, 4, 8):
-        program, folder = require_program("prometheus"), data_directory()
-        watched = asyncio.run(_demonstrate(program, folder, replace(plan, seconds=plan.seconds * factor)))
-        shutil.rmtree(folder)
-        if watched:
-            return watched
-    raise AssertionError("no demonstration completed two jobs for each courier")
+def test_every_rule_is_evaluated_without_errors_and_records_a_value(large: Watched) -> None:
+    assert {name for name in RECORDED if not large.values[name]} <= {"gig:reversal_rate:ratio"}
 
 
-@pytest.fixture(scope="session")
-def large() -> Watched:
-    return _watch(LARGE)
+def test_promtool_accepts_everything_that_a_server_exports(exported: list[str], large: Watched) -> None:
+    for page in (*exported, large.page):
+        command = [require_program("promtool"), "check", "metrics"]
+        checked = subprocess.run(command, input=page, capture_output=True, text=True)
+        assert checked.stdout + checked.stderr == ""
 
 
-@pytest.fixture(scope="session")
-def small() -> Watched:
-    return _watch(SMALL)
-
-
-def test_prometheus_scrapes_the_server_and_evaluates_every_rule_without_errors(large: Watched) -> None:
-    assert [(rule["name"], rule.get("lastError")) for rule in large.rules if rule["health"] != "ok"] == []
-    assert {name for name, values in large.recorded.items() if not values} <= {"gig:reversal_rate:ratio"}
-
-
-def test_promtool_accepts_everything_that_a_server_exports(large: Watched) -> None:
-    assert large.promtool_output == ""
-
-
-def test_no_alert_about_missing_data_fires_during_a_demonstration(large: Watched) -> None:
-    firing = {rule["name"] for rule in large.rules if rule.get("state") == "firing"}
-    assert not firing & {"DecisionsUnexplained", "OffersIncomplete", "ServerDown", "MeasuresMissing"}
+def test_no_alert_about_missing_data_fires_in_a_busy_market(large: Watched) -> None:
+    assert large.values[MISSING_DATA] == []
 
 
 def test_a_panel_is_empty_only_if_there_were_no_such_events(large: Watched) -> None:
@@ -251,14 +227,14 @@ def test_a_small_fleet_leaves_one_panel_of_the_first_screen_empty_and_it_says_wh
 
 def test_no_panel_has_more_than_a_dozen_series_or_a_value_that_is_no_number(large: Watched, small: Watched) -> None:
     for title, lines in (*large.panels.items(), *small.panels.items()):
-        values = [value for line in lines.values() for value in line]
+        values = [value for line in lines for value in line]
         assert len(values) <= (1 if TITLED[title]["type"] == "stat" else MOST_SERIES), title
         assert np.isfinite(values).all(), title
 
 
 def test_the_counters_behind_the_hourly_rates_equal_the_jobs_and_the_pay_of_the_market(large: Watched) -> None:
-    # The rates themselves depend on the times of the scrapes. test_panels.py checks them with fixed times.
-    market = large.market
-    assert large.counted["jobs"] == [market.jobs_placed] != [0]
-    assert large.counted["pay"] == [market.pay.minor_units] != [0]
-    assert large.counted["minor units"] == [10**market.pay.digits]
+    # test_panels.py checks the rates themselves.
+    jobs, pay, minor_units = (large.values[expr] for expr in COUNTERS.values())
+    assert jobs == [sum(event.HasField("job_placed") for event in large.log)] != [0]
+    assert pay == [large.measures.records.money.pay_without_tips()] != [0]
+    assert minor_units == [100]
