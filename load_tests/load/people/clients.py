@@ -62,6 +62,11 @@ class Clients:
             self._calls.add(task)
             task.add_done_callback(self._calls.discard)
 
+    async def until_responded(self) -> None:
+        """Wait until the calls that are in progress now have ended, with all their retries."""
+        if self._calls:
+            await asyncio.wait(self._calls)
+
     async def settle(self, limit_s: float) -> None:
         """Stop clients from giving up, and wait until all calls have ended. Count calls without a response."""
         self._settling = True

@@ -185,6 +185,10 @@ class LoadScenario:
         while len(self.run.acks.placed) < wanted:
             await asyncio.sleep(POLL_S)
 
+    async def until_responded(self) -> None:
+        """Wait until the calls that clients have in progress now have ended."""
+        await self._clients.until_responded()
+
     async def until_quiet(self, until_s: float) -> None:
         """Wait until no job is live, at most until this market second."""
         while self.clock.seconds() < until_s:

@@ -230,6 +230,9 @@ class EdgeSide:
         self.metrics = BusMetrics(traffic, self._open.__len__, lambda: self._sender.waiting)
         # The same calls by market, because thousands of streams can be open when one market moves.
         self._by_market: defaultdict[str, dict[int, Outgoing]] = defaultdict(dict)
+        # Calls without any response yet, and those that had none at the last check either.
+        self._unanswered: set[int] = set()
+        self._overdue: set[int] = set()
         self.workers, self.processes = Peers(), Processes()
         self.routes: dict[str, tuple[str, int]] = {}
         self._served: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
@@ -293,12 +296,23 @@ class EdgeSide:
                 if worker_id == presence.process_id:
                     del self.routes[market_id]
 
+    def check_unanswered(self) -> None:
+        """Ask the workers about the calls that have had no response since the last check.
+
+        NATS can drop a message without notice, for example while its servers learn of a new subscription. Then the
+        worker does not know the call, or has finished it, and lets the edge send it again.
+        """
+        for number in self._overdue & self._unanswered:
+            self._send_to_worker(pb.EdgeFrame(number=number, kind=pb.EDGE_FRAME_KIND_CHECK), patient=True)
+        self._overdue = set(self._unanswered)
+
     def lose_all(self) -> None:
         """End all calls, because the connection to the bus was interrupted and frames may be lost."""
         self._lose(list(self._open))
 
     def _begin(self, number: int, outgoing: Outgoing, frame: pb.EdgeFrame) -> None:
         self._open[number] = self._by_market[outgoing.market_id][number] = outgoing
+        self._unanswered.add(number)
         outgoing.worker_id = self._worker_of(outgoing.market_id)
         reply = subjects.unserved(self._edge_id, outgoing.market_id)
         self._sender.add(subjects.calls(outgoing.market_id), frame, reply=reply)
@@ -311,6 +325,7 @@ class EdgeSide:
 
     def _forget(self, number: int) -> None:
         """Remove a call that has ended. May be called twice."""
+        self._unanswered.discard(number)
         outgoing = self._open.pop(number, None)
         if outgoing is not None:
             del self._by_market[outgoing.market_id][number]
@@ -340,6 +355,7 @@ class EdgeSide:
                     self._sender.add(subjects.worker(received.worker_id), cancel)
                 continue
             outgoing.worker_id = received.worker_id
+            self._unanswered.discard(frame.number)
             if outgoing.receive(frame):
                 self._forget(frame.number)
 

@@ -185,12 +185,13 @@ class NatsBus:
             self._edge.lose_all()
 
     async def _watch_peers(self) -> None:
-        """Notice processes that send no heartbeats."""
+        """Notice processes that send no heartbeats, and calls that are lost."""
         while True:
             await asyncio.sleep(EVERY_S)
             if self._connection.is_closed:
                 self._lose("the NATS servers have ended the connection for good: see the log")
             self._edge.remove_silent_workers()
+            self._edge.check_unanswered()
             self._worker.remove_silent_edges()
 
     async def _hear_own_name(self, message: Msg) -> None:

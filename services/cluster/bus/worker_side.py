@@ -286,6 +286,8 @@ class WorkerSide:
         received = pb.EdgeFrames.FromString(message.data)
         for frame in received.frames:
             key = received.edge_id, frame.number
+            if frame.kind == pb.EDGE_FRAME_KIND_CHECK and key in self._tasks:
+                continue
             if frame.kind == pb.EDGE_FRAME_KIND_CANCEL:
                 if key in self._tasks:
                     self._tasks[key][1].cancel()

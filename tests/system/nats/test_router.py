@@ -1,4 +1,4 @@
-"""An edge holds the calls of markets that start or load."""
+"""An edge holds the calls of markets that start or load, and sends lost calls again."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry, MarketService
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, CLIENT, Caller
-from services.cluster.bus import directory
+from services.cluster.bus import directory, subjects
 from services.cluster.bus.nats_bus import NatsBus, joined
+from services.cluster.bus.worker_side import MarketOnBus
 from services.edge.markets.router import Router
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
@@ -79,3 +80,53 @@ async def test_an_edge_holds_calls_for_a_market_that_a_worker_loads(
     call = asyncio.create_task(router.respond(get(loading)))
     await serve(worker, loading)
     assert await call == b"anna asks for 7"
+
+
+async def announce(buses: tuple[NatsBus, NatsBus], market_id: str, echo: Echo, epoch: int = 1) -> MarketOnBus:
+    """Serve a market, and wait until the edge knows it."""
+    edge, worker = buses
+    known = asyncio.create_task(edge.wait_for_worker(market_id, LONG_S))
+    served = await worker.serve(MarketEntry(market_id, "new-worker", epoch), MarketService(echo, Pages()))
+    await known
+    return served
+
+
+async def test_a_call_that_is_lost_while_a_market_leaves_a_worker_and_returns_is_sent_again(
+    buses: tuple[NatsBus, NatsBus],
+) -> None:
+    (edge, worker), market_id, lost = buses, uuid4().hex, asyncio.Event()
+    await (await announce(buses, market_id, Echo())).close()
+    # While a server of NATS still knows an old subscription, it does not report that nobody receives a call.
+    old = await worker.subscribe(subjects.calls(market_id), lambda *_: lost.set())
+    call = asyncio.create_task(Router(edge).respond(get(market_id)))
+    await lost.wait()
+    await announce(buses, market_id, Echo(), epoch=2)
+    await old.close()
+    assert await call == b"anna asks for 7"
+
+
+async def test_a_call_whose_response_is_lost_is_sent_again(
+    buses: tuple[NatsBus, NatsBus], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (edge, worker), market_id, echo = buses, uuid4().hex, Echo()
+    await announce(buses, market_id, echo)
+    monkeypatch.setattr(worker._worker._sender, "add", lambda *_, **__: monkeypatch.undo())  # drops one frame
+    assert await Router(edge).respond(get(market_id)) == b"anna asks for 7"
+    assert len(echo.calls) == 2
+
+
+async def test_a_slow_call_is_not_sent_again(buses: tuple[NatsBus, NatsBus]) -> None:
+    (edge, worker), market_id, checks = buses, uuid4().hex, asyncio.Queue[bytes]()
+
+    class Slow(Echo):
+        async def respond(self, call: Call[Any]) -> bytes:
+            response = await super().respond(call)
+            for _ in range(2):
+                await checks.get()
+            return response
+
+    echo = Slow()
+    await announce(buses, market_id, echo)
+    await worker.subscribe(subjects.worker("new-worker"), lambda _subject, frames: checks.put_nowait(frames))
+    assert await Router(edge).respond(get(market_id)) == b"anna asks for 7"
+    assert len(echo.calls) == 1
