@@ -68,24 +68,14 @@ def position_keys(latitude: Floats, longitude: Floats) -> Ints:
 # --- Columns
 
 
-class ColumnError(ValueError):
-    """A value does not fit into its column. ``row`` is the index of the value."""
-
-    def __init__(self, column: str, row: int, value: object, low: int, high: int) -> None:
-        super().__init__(f"{column}, row {row}: {value!r} is not a whole number from {low} to {high}")
-        self.column = column
-        self.row = row
-        self.value = value
-
-
 def whole_numbers(column: str, values: Sequence[int], low: int = INT64.min, high: int = INT64.max) -> Ints:
-    """Return the values as int64, shape (n,). Raises ColumnError for the first value outside ``low`` to ``high``."""
+    """Return the values as int64, shape (n,). Raises ValueError for the first value outside ``low`` to ``high``."""
     array = np.array(values) if len(values) else np.zeros(0, np.int64)
     if array.dtype == np.int64 and (not array.size or (array[array.argmin()] >= low and array[array.argmax()] <= high)):
         return array
     for row, value in enumerate(values):
         if not isinstance(value, int | np.integer) or not low <= value <= high:
-            raise ColumnError(column, row, value, low, high)
+            raise ValueError(f"{column}, row {row}: {value!r} is not a whole number from {low} to {high}")
     return np.array(values, np.int64)
 
 

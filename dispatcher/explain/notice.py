@@ -90,7 +90,6 @@ TERMS = complete(
         "detour": N_("detours"),
         "deadhead": N_("extra driving"),
         "unpaid_driving": N_("unpaid driving"),
-        "shift_end": N_("work after the end of your shift"),
         "courier_time": N_("how long the job keeps you from other jobs"),
     },
     pb.CostWeights.DESCRIPTOR.fields_by_name,
@@ -145,16 +144,14 @@ def offer_sentences(policy: pb.Policy, language: Language = ENGLISH) -> list[str
     again = N_(
         "A job that you decline, do not answer or give up is offered to you again after {first} at the earliest."
     )
-    parts = [language.gettext(again, first=_time(offers.reoffer_after, language))]
-    if offers.HasField("backoff"):  # the policies of early logs have none
-        longer = language.gettext(
-            "Each time the wait becomes {growth} times as long, at least {least} and at most {most}.",
-            growth=quantity(f"{offers.backoff.growth:g}", language),
-            least=_time(max(offers.backoff.least, offers.reoffer_after, key=span), language),
-            most=_time(max(offers.backoff.most, offers.reoffer_after, key=span), language),
-        )
-        parts.append(longer)
-    sentences.append(" ".join([*parts, language.gettext("Until then you get offers of other jobs.")]))
+    longer = language.gettext(
+        "Each time the wait becomes {growth} times as long, at least {least} and at most {most}.",
+        growth=quantity(f"{offers.backoff.growth:g}", language),
+        least=_time(max(offers.backoff.least, offers.reoffer_after, key=span), language),
+        most=_time(max(offers.backoff.most, offers.reoffer_after, key=span), language),
+    )
+    first = language.gettext(again, first=_time(offers.reoffer_after, language))
+    sentences.append(" ".join([first, longer, language.gettext("Until then you get offers of other jobs.")]))
     in_line = N_(
         "In a queue zone, the first courier in line who can take a job gets the offer. The others keep their place."
     )

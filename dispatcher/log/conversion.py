@@ -5,6 +5,7 @@ A conversion never changes a sequence, a time or an amount of money, and leaves 
 
 from __future__ import annotations
 
+from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.removed import drop_removed
 from gig.v1 import events_pb2 as events_pb
 
@@ -16,6 +17,8 @@ def convert(event: events_pb.Event) -> events_pb.Event:
     kind = event.WhichOneof("body")
     if kind in ("policy_set", "policy_announced"):
         drop_removed(getattr(event, kind).policy)
+    if kind == "policy_set":
+        fill_in(event.policy_set.policy)  # the market relies on the defaults, and early policies left some out
     if kind is not None:
         getattr(event, kind).DiscardUnknownFields()  # the fields that the contract has lost
     return event

@@ -18,7 +18,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.money import is_currency
 from dispatcher.core.times import micros, span
 from dispatcher.core.validation import Violation, violations_of
-from dispatcher.policy.defaults import fill_in, lost_contact_rule, time_zone_of
+from dispatcher.policy.defaults import fill_in, time_zone_of
 from dispatcher.policy.overrides import Tables, overridden
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -262,14 +262,10 @@ def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "matching.sharing.pickup_spread", "must be 0s if one_pickup is true"
     if sharing.one_pickup and sharing.under_way:
         yield "matching.sharing.under_way", "must be false if one_pickup is true"
-    searches_routes = policy.matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
-    if searches_routes and policy.matching.commitment.HasField("revise_when_better_by"):
-        yield "matching.commitment.revise_when_better_by", "must be absent with SOLVER_ROUTE_SEARCH"
 
 
 def _lost_contact_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
-    in_force = lost_contact_rule(policy)
-    if in_force.end_after_us < in_force.task_after_us:
+    if span(policy.jobs.lost_contact.end_after) < span(policy.jobs.lost_contact.task_after):
         yield "jobs.lost_contact.end_after", "must not be shorter than task_after"
 
 
@@ -283,11 +279,6 @@ def _scheduling_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
             )
         if span(scheduling.offer_ahead) <= span(scheduling.confirm_before) + span(scheduling.time_to_answer):
             yield f"{path}.offer_ahead", "must be longer than confirm_before plus time_to_answer"
-    if scheduling.HasField("eta_lead"):
-        if span(scheduling.eta_lead) <= span(matching.lead_time):
-            yield f"{path}.eta_lead", "must be longer than matching.lead_time"
-        if policy.travel.HasField("planar"):
-            yield f"{path}.eta_lead", "is not possible with travel.planar, which has no positions on the globe"
 
 
 def _tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import logging
+import struct
 from typing import Any
 
+from google.protobuf.duration_pb2 import Duration
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.unknown_fields import UnknownFieldSet
 
@@ -12,11 +14,36 @@ from gig.v1 import policy_pb2 as policy_pb
 
 log = logging.getLogger(__name__)
 
+
+def _seconds(seconds: int) -> bytes:
+    return Duration(seconds=seconds).SerializeToString()
+
+
+def _double(value: float) -> int:
+    return int.from_bytes(struct.pack("<d", value), "little")
+
+
 _LEARNED_TRAVEL = (7, 3)
 # By removed parameter: the field numbers that lead to it, and the encoded values under which nothing changes.
 # None stands for an absent parameter.
 REMOVED: dict[str, tuple[tuple[int, ...], set[int | bytes | None]]] = {
+    "matching.weights.shift_end": ((4, 5, 10), {None}),
+    "matching.alternatives_kept": ((4, 7), {3}),
+    "matching.commitment.slack": ((4, 11, 2), {None, _seconds(0)}),
+    "matching.commitment.revise_when_better_by": ((4, 11, 3), {None}),
+    "matching.scheduling.eta_lead": ((4, 30, 6), {None}),
+    "matching.widest_reach": ((4, 40), {None}),
+    "jobs.dropoff_horizon": ((6, 10), {None, _seconds(7 * 86_400)}),
+    "jobs.expense_window": ((6, 40), {None, _seconds(1_800)}),
+    "jobs.estimates.fixed_preparation": ((6, 70, 2), {None}),
     "travel.learned": (_LEARNED_TRAVEL, {None}),
+    "couriers.longest_shift": ((14, 2), {None, _seconds(7 * 86_400)}),
+    "couriers.late_reports.within": ((14, 20, 1), {None, _seconds(7_200)}),
+    "couriers.late_reports.fastest_mps": ((14, 20, 2), {None, _double(40)}),
+    "couriers.late_reports.position_error_metres": ((14, 20, 3), {None, 300}),
+    "client_view.decimals": ((33, 1), {None, 4}),
+    "client_view.coarse_decimals": ((33, 2), {None, 2}),
+    "client_view.update_every": ((33, 4), {None, _seconds(5)}),
 }
 
 

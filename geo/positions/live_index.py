@@ -100,14 +100,12 @@ class LiveIndex:
 
     def positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:
         """Return the newest latitude and longitude of each courier, shape (n,), int64 fixed point."""
-        if numbers.size:
-            self._grow(int(numbers.max()))
+        self._grow(int(numbers.max(initial=0)))
         return self._latitude_e7[numbers], self._longitude_e7[numbers]
 
     def times_ms(self, numbers: Ints) -> Ints:
         """Return the times of the newest positions in Unix milliseconds, or -1, shape (n,)."""
-        if numbers.size:
-            self._grow(int(numbers.max()))
+        self._grow(int(numbers.max(initial=0)))
         return self._time_ms[numbers]
 
     def last_ms(self, number: int) -> int:
@@ -116,9 +114,7 @@ class LiveIndex:
 
     def has_position(self, numbers: Ints) -> Bools:
         """Return which couriers have a position, shape (n,)."""
-        if numbers.size:
-            self._grow(int(numbers.max()))
-        return self._time_ms[numbers] >= 0
+        return self.times_ms(numbers) >= 0
 
     def _grow(self, number: int) -> None:
         while number >= self._size:

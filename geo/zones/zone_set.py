@@ -126,14 +126,6 @@ class ZoneSet:
         found = [zone for zone in self.at(latitude, longitude) if zone.rule in self._districts]
         return min(found, key=lambda zone: zone.polygon.area).name if found else ""
 
-    def membership(self, latitudes: Floats, longitudes: Floats) -> Bools:
-        """Return a mask of the points inside each zone, shape (zones, n)."""
-        member = np.zeros((len(self.zones), latitudes.size), bool)
-        everything = _ZoneIndex.of(self._polygons, np.arange(len(self.zones)))
-        for point, zone in everything.pairs(latitudes, longitudes):
-            member[zone, point] = True
-        return member
-
     def inside(self, name: str, latitudes: Floats, longitudes: Floats) -> Bools:
         """Return a mask of the points inside the zones with this name, shape (n,)."""
         inside = np.zeros(latitudes.size, bool)

@@ -38,7 +38,6 @@ class RngStream(IntEnum):
     MULTI_HOMES = 12
     RATING = 13
     ADVICE = 14
-    CRUISING = 20
     READY = 21
     LEG = 22
     ORDER = 30

@@ -7,11 +7,9 @@
 - detour: how much longer the ride takes than the direct trip, and how much later accepted stops are served.
 - waiting_at_pickup: how long the courier waits until the job is ready, or until a later stop can be served.
 - deadhead: the travel time beyond the direct trips of the jobs.
-- shift_end: how long the courier works beyond the end of the shift.
 - courier_time: the shift time that these jobs leave unavailable for other jobs, including future ones.
 - courier_waiting: a bonus for the time that the courier has been without work.
 - income_gap: a bonus for couriers whose hourly earnings are below the market's. Its weight is the highest bonus.
-- kept_offer: a bonus for open offers, so that only a much better pair replaces them.
 
 ``Weights`` says how much each term counts. All times are at the courier's own pace. The direct trip is that of the
 round's fastest courier, so a slower courier's extra time counts as detour and as deadhead; see ``slower_s``.
@@ -38,11 +36,9 @@ TERMS = (
     "detour",
     "waiting_at_pickup",
     "deadhead",
-    "shift_end",
     "courier_time",
     "courier_waiting",
     "income_gap",
-    "kept_offer",
 )
 # Costs are integers: thousandths of a second of pickup time.
 MILLI = 1000
@@ -144,14 +140,13 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
     ready = jobs.ready_in_s[job]
     pickup = np.maximum(can_pick_up, ready)
     zeros = np.zeros(job.size)
-    overdue, after_shift, waits, courier_time, slower = zeros, zeros, zeros, zeros, slower_s(problem, job, courier)
-    if _has_promises(problem) or weights.shift_end or weights.courier_time or jobs.stops is not None:
+    overdue, waits, courier_time, slower = zeros, zeros, zeros, slower_s(problem, job, courier)
+    if _has_promises(problem) or weights.courier_time or jobs.stops is not None:
         rides, pace = problem.rides(), couriers.pace[courier]
         ride = rides.by(job, courier)
         waits, overdue = ride.waits_s(pickup), ride.late_s(pickup)
-        end_s = pickup + ride.ride_s + waits + rides.stay_s[job]
-        after_shift = np.maximum(end_s - couriers.shift_left_s[courier], 0)
         if weights.courier_time:
+            end_s = pickup + ride.ride_s + waits + rides.stay_s[job]
             before_s = start + return_s(problem, couriers.latitude, couriers.longitude)[courier] * pace
             after_s = end_s + return_s(problem, jobs.to_latitude, jobs.to_longitude)[job] * pace
             courier_time = _time_cost(problem, courier, before_s, after_s)
@@ -162,11 +157,9 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
         detour=_detour_cost(weights, waits, slower),
         waiting_at_pickup=weights.waiting_at_pickup * (pickup - can_pick_up + waits),
         deadhead=weights.deadhead * (seconds + slower),
-        shift_end=weights.shift_end * after_shift,
         courier_time=courier_time,
         courier_waiting=-weights.courier_waiting * couriers.idle_s[courier],
         income_gap=-weights.income_gap * couriers.income_gap[courier],
-        kept_offer=-_open_offer_s(problem, job[:, None], courier),
     )
 
 
@@ -183,7 +176,6 @@ def later_jobs(
     _, to_pickup = problem.legs(courier[:, None], latitude[:, None], longitude[:, None], jobs.latitude, jobs.longitude)
     pace, slower = problem.couriers.pace[courier][:, None], slower_s(problem, np.arange(len(jobs)), courier[:, None])
     to_pickup = finite(to_pickup)
-    shift_left = problem.couriers.shift_left_s[courier][:, None]
     arrival = start_s[:, None] + to_pickup
     can_pick_up = arrival + travel.half_pickup_service_s
     pickups = Pickups.direct(problem, np.arange(len(jobs)), courier[:, None], to_pickup, start_s[:, None])
@@ -197,7 +189,6 @@ def later_jobs(
         + _detour_cost(weights, waits, slower)
         + weights.waiting_at_pickup * (pickups.served_s - can_pick_up + waits)
         + weights.deadhead * (to_pickup + slower)
-        + weights.shift_end * np.maximum(end_s - np.maximum(shift_left, start_s[:, None]), 0)
     )
     if weights.courier_time:
         before_s = start_s + return_s(problem, latitude, longitude) * pace[:, 0]
@@ -228,8 +219,6 @@ def route_terms(
     due_before = points.due_s[:, None, :accepted]
     late_before = overdue_cost(weights, before - due_before).sum(axis=2)
     late_after = overdue_cost(weights, after - due_before).sum(axis=2)
-    shift_left = couriers.shift_left_s[courier][:, None]
-    overtime = np.maximum(schedule.end_s - shift_left, 0) - np.maximum(unchanged.end_s - shift_left, 0)
     every_order = np.ones(schedule.end_s.shape)
     return _terms(
         pickup_time=weights.pickup_time * schedule.arrival_s[:, :, points.pickups].sum(axis=2),
@@ -238,11 +227,9 @@ def route_terms(
         detour=_detour_cost(weights, (dropoff - pickup - rides).sum(axis=2) + (after - before).sum(axis=2), slower),
         waiting_at_pickup=weights.waiting_at_pickup * (schedule.waited_s - unchanged.waited_s),
         deadhead=weights.deadhead * (schedule.driven_s - unchanged.driven_s - trips_s[:, None] + slower),
-        shift_end=weights.shift_end * overtime,
         courier_time=_route_time_cost(problem, courier, points, schedule, unchanged),
         courier_waiting=-weights.courier_waiting * couriers.idle_s[courier][:, None] * every_order,
         income_gap=-weights.income_gap * couriers.income_gap[courier][:, None] * every_order,
-        kept_offer=-_open_offer_s(problem, jobs, courier)[:, None] * every_order,
     )
 
 
@@ -304,14 +291,6 @@ def _terms_in_blocks(**seconds: Floats) -> Ints:
         block = slice(start, start + BLOCK)
         terms[block] = _terms(**{name: column[block] for name, column in seconds.items()})
     return terms
-
-
-def _open_offer_s(problem: Problem, jobs: Ints, courier: Ints) -> Floats:
-    """Return the bonus of pairs that are open offers, in seconds, shape (E,). ``jobs`` has shape (E, m)."""
-    offers = problem.open_offers
-    if offers is None:
-        return np.zeros(courier.size)
-    return np.where(offers.contain(jobs, courier), offers.worth_s, 0.0)
 
 
 def _terms(**seconds: Floats) -> Ints:

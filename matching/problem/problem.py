@@ -1,4 +1,4 @@
-"""The input of a matching round, with its settings from the policy, excluded pairs and open offers."""
+"""The input of a matching round, with its settings from the policy, excluded pairs."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ import numpy as np
 
 from geo.travel.models import TravelTime
 from geo.travel.roads.model import by_profile
-from geo.units import Bools, Floats, Ints
+from geo.units import Floats, Ints
 from matching.deterministic_time import DeterministicTime
-from matching.problem.columns import MISSING
 from matching.problem.couriers import Couriers
 from matching.problem.jobs import OpenJobs, Rides
 
@@ -59,7 +58,6 @@ class Weights:
     late: float = 0.0
     detour: float = 0.0
     deadhead: float = 0.0
-    shift_end: float = 0.0
     courier_time: float = 0.0
     income_gap: float = 0.0
 
@@ -90,12 +88,11 @@ class Sharing:
 class Commitment:
     """The rules for the time at which a chosen pair becomes an offer.
 
-    With ``wait_while_safe``, a pair waits as long as the courier can still reach the pickup ``slack_s`` before the job
-    is ready, because a later round may find a better pair. ``next_round_s``: the time until the next round.
+    With ``wait_while_safe``, a pair waits as long as the courier can still reach the pickup before the job is ready,
+    because a later round may find a better pair. ``next_round_s``: the time until the next round.
     """
 
     wait_while_safe: bool = False
-    slack_s: float = 0.0
     next_round_s: float = 0.0
 
 
@@ -118,29 +115,6 @@ class Exclusions:
         """Return no pairs."""
         empty = np.zeros(0, np.int64)
         return cls(empty, empty, empty)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OpenOffers:
-    """Offers without an answer yet. The round may give their jobs to other couriers.
-
-    ``offer`` (jobs,): the index of the offer that a job is in, or MISSING. ``courier``, ``size`` (offers,): the courier
-    of the offer, and the number of its jobs. ``worth_s``: the bonus for each open offer that the round does not change,
-    in seconds of cost.
-    """
-
-    offer: Ints
-    courier: Ints
-    size: Ints
-    worth_s: float
-
-    def contain(self, jobs: Ints, courier: Ints) -> Bools:
-        """Return whether each set of jobs (E, m), padded with MISSING, is one open offer to its courier (E,)."""
-        offer = self.offer[jobs[:, 0]]
-        included: Bools = (offer != MISSING) & (self.courier[offer] == courier)
-        members = (jobs == MISSING) | (self.offer[jobs] == offer[:, None])
-        included &= members.all(axis=1) & ((jobs != MISSING).sum(axis=1) == self.size[offer])
-        return included
 
 
 # --- The problem
@@ -174,7 +148,6 @@ class Problem:
     at_s: float
     sharing: Sharing = field(default_factory=Sharing)
     commitment: Commitment = field(default_factory=Commitment)
-    open_offers: OpenOffers | None = None
     keep_promises: bool = False
     widest_reach_s: float = 0.0
     budget_s: float = 1.0

@@ -73,7 +73,7 @@ def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
     """Return which jobs have a courier but no offer yet, shape (jobs,). ``edge`` (jobs,): the chosen edges.
 
     A job is held back if its courier is still on a job. With ``Commitment.wait_while_safe``, it is also held if the
-    courier can leave after the next round and still reach the first pickup ``slack_s`` before all jobs are ready.
+    courier can leave after the next round and still reach the first pickup before all jobs are ready.
     The route search has no such edges: it plans these jobs instead.
     """
     couriers, rule = problem.couriers, problem.commitment
@@ -88,7 +88,7 @@ def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
         members = candidates.jobs[edges]
         ready = np.where(members == MISSING, -np.inf, problem.jobs.ready_in_s[members]).max(axis=1)
         pickup_s = couriers.starts_in_s[courier] + candidates.seconds[edges] + problem.travel.half_pickup_service_s
-        can_wait |= pickup_s + rule.next_round_s <= ready - rule.slack_s
+        can_wait |= pickup_s + rule.next_round_s <= ready
     held[chosen] = can_wait
     return held
 

@@ -37,6 +37,9 @@ from services.runtime.settings import ALL_NETWORKS, Settings, SettingsError, is_
 
 log = logging.getLogger(__name__)
 
+# Connections to the gRPC port. A low limit of open files reduces the number.
+GRPC_CONNECTIONS = 20_000
+
 # Wall seconds that calls in progress have to finish when the server stops.
 GRACE_S = 5.0
 
@@ -123,13 +126,11 @@ def _certificates(settings: Settings) -> Certificates | None:
 def _connections(settings: Settings) -> tuple[int, HttpLimits]:
     """Return the number of gRPC connections and the limits of the HTTP port. The limit of open files bounds both."""
     files = process.raise_limit()
-    connections = process.connection_limits(files, settings.http_connections, settings.grpc_connections)
+    connections = process.connection_limits(files, settings.http_connections, GRPC_CONNECTIONS)
     limits = HttpLimits(
         connections=connections.http,
         header_s=settings.http_header_seconds,
         body_s=settings.http_body_seconds,
-        idle_s=settings.http_idle_seconds,
-        request_s=settings.http_request_seconds,
     )
     return connections.grpc, limits
 

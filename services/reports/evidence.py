@@ -350,7 +350,6 @@ class Collector:
 
     def _begin_stretch(self, logged: policy_pb.Policy) -> None:
         policy, now_us = copied(logged), self._records.now_us
-        fill_in(policy)
         if self._announced and micros(self._announced.effective_time) <= now_us:
             self._announced = None
         if self._stretches and self._in_period:

@@ -206,7 +206,9 @@ def notice(evidence: Evidence) -> Notice:
     if sum(not same.isdisjoint(person.work) for person in evidence.people) >= SMALLEST_GROUP:
         for index in same:
             counts.update(stretches[index].counts)
-    gaps, compared = _family(counts, "gap"), counts["rounds/compared"]
+    # An upgraded log can have offers with terms that rounds no longer use.
+    gaps = {name: gap for name, gap in _family(counts, "gap").items() if name in TERMS}
+    compared = counts["rounds/compared"]
     if gaps:
         gaps |= {name: 0 for name in TERMS if name not in gaps and getattr(matching.weights, name, None)}
     return Notice(

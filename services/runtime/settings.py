@@ -274,7 +274,6 @@ MarketIds = Annotated[
 PublicNames = Annotated[tuple[Public, ...], BeforeValidator(_split_names)]
 Origins = Annotated[tuple[Annotated[str, AfterValidator(_check_origin)], ...], BeforeValidator(_split_names)]
 Seconds = Annotated[float, Field(gt=0), Unit("seconds")]
-Connections = Annotated[int, Field(ge=1), Unit("connections")]
 
 
 class Settings(BaseSettings):
@@ -455,19 +454,14 @@ class Settings(BaseSettings):
     calls_in_flight: Annotated[int, Unit("calls")] = Field(
         256, ge=1, description="Calls that the server handles at a time. It asks other callers to retry later."
     )
-    grpc_connections: Connections = Field(
-        20_000, description="Connections to the gRPC port. A low limit of open files reduces the number."
-    )
-    http_connections: Connections = Field(
-        1024, description="Connections to the HTTP port. When all are in use, the server closes the one idle longest."
+    http_connections: Annotated[int, Unit("connections")] = Field(
+        1024,
+        ge=1,
+        description="Connections to the HTTP port. When all are in use, the server closes the one idle longest.",
     )
     http_header_seconds: Seconds = Field(10, description="Time limit to receive the headers of an HTTP request.")
     http_body_seconds: Seconds = Field(
         10, description="Time limit to receive the body of an HTTP request. Photos and zones get more."
-    )
-    http_idle_seconds: Seconds = Field(75, description="Time that an HTTP connection may be idle between requests.")
-    http_request_seconds: Seconds = Field(
-        60, description="Time limit for an HTTP request and its response, except for live feeds and expensive calls."
     )
     anonymous_viewers: Annotated[int, Unit("live feeds")] = Field(
         100, ge=0, description="Live feeds that may be open without a token."

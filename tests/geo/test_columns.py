@@ -11,7 +11,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from geo.units import FARTHEST, ColumnError, deltas, from_e7, to_e7, to_e7_array, whole_columns, whole_numbers
+from geo.units import FARTHEST, deltas, from_e7, to_e7, to_e7_array, whole_columns, whole_numbers
 
 NUMBERS = st.integers(-(2**70), 2**70)
 
@@ -23,16 +23,14 @@ def test_every_number_is_stored_or_refused_with_its_row(values: list[int], one: 
     if not wrong:
         assert whole_numbers("times", values, low, high).tolist() == values
         return
-    with pytest.raises(ColumnError, match=rf"times, row {wrong[0]}: ") as refused:
+    with pytest.raises(ValueError, match=rf"times, row {wrong[0]}: "):
         whole_numbers("times", values, low, high)
-    assert (refused.value.column, refused.value.row) == ("times", wrong[0])
 
 
 @pytest.mark.parametrize("value", [float("nan"), float("inf"), 1.5, None, "1"])
 def test_a_value_that_is_not_a_whole_number_is_refused_with_its_row(value: Any) -> None:
-    with pytest.raises(ColumnError) as refused:
+    with pytest.raises(ValueError, match="costs, row 1: "):
         whole_numbers("costs", [1, value, 3])
-    assert refused.value.row == 1
 
 
 @given(st.floats(allow_nan=False))
@@ -59,5 +57,5 @@ def test_the_deltas_of_a_column_add_up_to_it(values: list[int]) -> None:
 def test_each_of_several_columns_has_its_own_bounds() -> None:
     bounds = {"persons": (0, 9), "zone": (-1, 3)}
     assert whole_columns({"persons": (9, 0), "zone": (-1, 3)}, bounds)["zone"].tolist() == [-1, 3]
-    with pytest.raises(ColumnError, match="zone, row 1"):
+    with pytest.raises(ValueError, match="zone, row 1"):
         whole_columns({"persons": (9, 0), "zone": (-1, 4)}, bounds)

@@ -77,7 +77,6 @@ def random_problem(seed: int, jobs: int, couriers: int, **changes: object) -> Pr
             overdue=0.5,
             detour=0.5,
             deadhead=0.1,
-            shift_end=0.2,
             income_gap=30.0,
         ),
         solver=Solver.MIN_COST_FLOW,

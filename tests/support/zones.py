@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import json
 
+import numpy as np
+
+from geo.units import Bools, Floats
+from geo.zones.zone_set import ZoneSet
+
 
 def square(west: float, south: float, size: float, **properties: str) -> dict:
     ring = [[west, south], [west + size, south], [west + size, south + size], [west, south + size], [west, south]]
@@ -56,3 +61,8 @@ CHANGES = {
     "the same shell twice": [[SQUARE], [SQUARE]],
     "a hole outside": [[SQUARE, square(8, 50, 0.05)["geometry"]["coordinates"][0]]],
 }
+
+
+def membership(zones: ZoneSet, latitudes: Floats, longitudes: Floats) -> Bools:
+    """Return a mask of the points inside each zone, shape (zones, n). The names of the zones must differ."""
+    return np.array([zones.inside(zone.name, latitudes, longitudes) for zone in zones.zones])

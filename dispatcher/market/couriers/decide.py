@@ -7,7 +7,7 @@ from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import duration, micros
 from dispatcher.market.couriers.shifts import close_shift, release_work
-from dispatcher.market.job_model.parameters import longest_shift_us
+from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
 from dispatcher.market.rounds.offers import accept, answered, other_offers, taken, with_plan, withdrawal
 from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
@@ -39,7 +39,7 @@ def go_online(state: MarketState, command: commands.GoOnline, now_us: int, draft
     if online.HasField("shift_end") and micros(online.shift_end) <= now_us:
         raise InvalidField("online.shift_end", "must be in the future", "PAST_SHIFT_END")
     if online.HasField("shift_end"):
-        latest_us = now_us + longest_shift_us(state.policy)
+        latest_us = now_us + LONGEST_SHIFT_US
         check_at_most(state, "online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
     profile = copied(online.profile)
     if not profile.HasField("capacity"):

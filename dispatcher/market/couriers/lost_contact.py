@@ -15,7 +15,6 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import left_us
 from dispatcher.money import ledger
-from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -39,7 +38,7 @@ def lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
     """Yield the picked-up jobs of a courier whose phone is silent, with the time at which the market ends each."""
     courier = state.couriers[courier_id]
     since_us = micros(courier.silent_since)
-    end_after_us = lost_contact_rule(state.policy).end_after_us
+    end_after_us = span(state.policy.jobs.lost_contact.end_after)
     # While the market was down, it could not receive anything from phones.
     resumed_us = state.outages[-1][1] if state.outages else 0
     for job_id in picked_up_jobs(state, courier):
@@ -58,7 +57,7 @@ def _expected_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id
 
 def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
     """Return the problem, what the market does about it, and what the operator can do."""
-    rule = lost_contact_rule(state.policy_of(state.jobs[lost.job_id]))
+    rule = state.policy_of(state.jobs[lost.job_id]).jobs.lost_contact
     return (
         f"The phone of courier {lost.courier_id}, who has picked up job {lost.job_id}, has been silent for "
         f"{duration_text(now_us - lost.silent_since_us)}. If it stays silent, the job ends as failed at "
@@ -120,7 +119,7 @@ def _job_failed(state: MarketState, lost: LostJob, now_us: int) -> events_pb.Job
     job = state.jobs[lost.job_id]
     next_state(job, Step.LOSE)
     policy = state.policy_of(job)
-    rule = lost_contact_rule(policy)
+    rule = policy.jobs.lost_contact
     shares = rule.fare_basis_points, rule.pay_basis_points
     return events_pb.JobFailed(
         job_id=lost.job_id,

@@ -22,7 +22,6 @@ from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
-from dispatcher.policy.defaults import lost_contact_rule
 from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -301,7 +300,7 @@ class Driver:
             yield partial(self._regain_or_end, courier_id, heard_us, now_us)
         if now_us >= self._check_us:
             # A phone last heard exactly at the limit counts as silent.
-            before_us = now_us - lost_contact_rule(state.policy).task_after_us + 1
+            before_us = now_us - span(state.policy.jobs.lost_contact.task_after) + 1
             # Also couriers whose shift ends after their jobs.
             numbers = self._market.state.columns.numbers_with_jobs()
             for courier_id, heard_us in self._silent_couriers(numbers, before_us, positions, now_us):

@@ -15,32 +15,16 @@ from dispatcher.money.tariffs import Rates, rates_of, tariff_for
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# --- Limits, with their defaults
+# --- Limits
 
+# How long after the pickup time the latest arrival of a job can be.
 DROPOFF_HORIZON_US = 7 * DAY_US
-LONGEST_TRIP_US = DAY_US
+# How far ahead a courier can set the end of a shift.
 LONGEST_SHIFT_US = 7 * DAY_US
+# Defaults of CourierPolicy.position_limit.
 POSITION_LIMIT_US, LEAST_POSITION_LIMIT_US = 300 * SECOND, 60 * SECOND
 # Latest start and end of an emergency cap after its publication.
 CAP_STARTS_WITHIN_US, CAP_ENDS_WITHIN_US = 366 * DAY_US, 10 * 366 * DAY_US
-
-
-def _dropoff_horizon_us(policy: policy_pb.Policy) -> int:
-    """Return how long after the pickup time the latest arrival of a job can be, in microseconds."""
-    jobs = policy.jobs
-    return span(jobs.dropoff_horizon) if jobs.HasField("dropoff_horizon") else DROPOFF_HORIZON_US
-
-
-def _longest_trip_us(policy: policy_pb.Policy) -> int:
-    """Return the longest duration of a trip, in microseconds."""
-    jobs = policy.jobs
-    return span(jobs.longest_trip) if jobs.HasField("longest_trip") else LONGEST_TRIP_US
-
-
-def longest_shift_us(policy: policy_pb.Policy) -> int:
-    """Return how far ahead a courier can set the end of a shift, in microseconds."""
-    couriers = policy.couriers
-    return span(couriers.longest_shift) if couriers.HasField("longest_shift") else LONGEST_SHIFT_US
 
 
 def position_limit_us(policy: policy_pb.Policy) -> int:
@@ -89,7 +73,6 @@ class JobRules:
     promise: Promise | None
     lead_time_us: int
     schedule_horizon_us: int
-    dropoff_horizon_us: int
     longest_trip_s: int
     usual_service_us: tuple[int, int]
     one_pickup: bool
@@ -111,8 +94,7 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
         promise=_promise_of(matching) if matching.HasField("promise") else None,
         lead_time_us=span(matching.lead_time),
         schedule_horizon_us=span(policy.jobs.schedule_horizon),
-        dropoff_horizon_us=_dropoff_horizon_us(policy),
-        longest_trip_s=_longest_trip_us(policy) // SECOND,
+        longest_trip_s=span(policy.jobs.longest_trip) // SECOND,
         usual_service_us=(span(planar.pickup_service), span(planar.dropoff_service)),
         one_pickup=matching.sharing.one_pickup,
         shares_en_route=matching.sharing.under_way,

@@ -37,7 +37,7 @@ from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import Waiting, add_waiting, waiting
 from dispatcher.money.tariffs import tariff_for
-from dispatcher.policy.defaults import late_report_rule
+from dispatcher.policy.defaults import LATE_REPORT_US, reach_of
 from geo.positions.presence import Sightings, first_possible_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -331,11 +331,10 @@ def occurrence_of_step(
     progress = command.progress
     if not progress.HasField("occurred_time"):
         return None
-    rule = late_report_rule(state.policy)
     found = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(command.clock_offset_us))
     at_us = micros(progress.occurred_time) + command.clock_offset_us
     for bound, least_us in (
-        (events_pb.OCCURRED_BOUND_POLICY, now_us - rule.within_us),
+        (events_pb.OCCURRED_BOUND_POLICY, now_us - LATE_REPORT_US),
         (events_pb.OCCURRED_BOUND_ORDER, previous_step_us(job)),
     ):
         if at_us < least_us:
@@ -343,7 +342,7 @@ def occurrence_of_step(
     if progress.step != FAILED and at_us < now_us:  # a courier can give up anywhere
         seen = _with_last_stop(state, trail_of(state, job.courier_id), job)
         stop = state.visit(job.job_id, reported_stop(progress.step, progress.stop)).point
-        possible_us = first_possible_us(seen, *stop, at_us, now_us, rule.reach)
+        possible_us = first_possible_us(seen, *stop, at_us, now_us, reach_of(state.policy))
         if possible_us > at_us:
             at_us, found.bound = possible_us, events_pb.OCCURRED_BOUND_POSITIONS
     if at_us > now_us:

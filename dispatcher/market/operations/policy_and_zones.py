@@ -63,14 +63,13 @@ def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> No
 
 
 def _differs_in_emergency_caps_alone(present: policy_pb.Policy, wanted: policy_pb.Policy) -> bool:
-    """Return whether only emergency caps change. They need no notice. Defaults added by a release are ignored."""
-    before, with_caps = copied(present), copied(wanted)
-    fill_in(before)
+    """Return whether only emergency caps change. They need no notice."""
+    with_caps = copied(wanted)
     fill_in(with_caps)
-    with_caps.version = before.version
+    with_caps.version = present.version
     del with_caps.surge.emergency_caps[:]
-    with_caps.surge.emergency_caps.extend(before.surge.emergency_caps)
-    return bool(with_caps == before)
+    with_caps.surge.emergency_caps.extend(present.surge.emergency_caps)
+    return bool(with_caps == present)
 
 
 def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, drafts: Drafts) -> None:

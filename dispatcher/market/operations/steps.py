@@ -28,7 +28,6 @@ from dispatcher.market.shared.job_checks import check_at_most, check_stop_number
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import ledger
-from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -87,7 +86,7 @@ def _complete_lost_job(
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(job.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
     at_us = _checked_time(state, command.occurred_us, previous_step_us(job), now_us)
-    at, rule = timestamp(min(at_us, micros(job.end_time))), lost_contact_rule(state.policy_of(job))
+    at, rule = timestamp(min(at_us, micros(job.end_time))), state.policy_of(job).jobs.lost_contact
     shares = rule.fare_basis_points, rule.pay_basis_points
     postings = ledger.lost_contact(job, *shares, state.policy.tax_basis_points, rest=True)
     post_cash(postings, job, [number for number in stop_numbers(job.spec)[1:] if is_open(job, number)])

@@ -19,7 +19,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import model_mps, pace
-from dispatcher.policy.defaults import late_report_rule
+from dispatcher.policy.defaults import reach_of
 from geo.positions.presence import Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -57,7 +57,7 @@ def trail_of(state: MarketState, courier_id: str, since_us: int = 0) -> Sighting
     """Return the recent positions of a courier's phone without outliers; none in a market without phones."""
     if state.phones is None:
         return Sightings.none()
-    return without_outliers(state.phones.trail(courier_id).since(since_us), late_report_rule(state.policy).reach)
+    return without_outliers(state.phones.trail(courier_id).since(since_us), reach_of(state.policy))
 
 
 class JobTrail:
@@ -68,7 +68,7 @@ class JobTrail:
 
     def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:
         self._state, self.job, self._now_us = state, job, now_us
-        self._reach, bounds = late_report_rule(state.policy).reach, state.job_rules.plausibility
+        self._reach, bounds = reach_of(state.policy), state.job_rules.plausibility
         self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
         self._points = [visit.point for visit in state.visits(job.job_id)]
         self._first, self._last = progress_of(job)[FIRST], len(self._points) - 1

@@ -5,14 +5,13 @@ from __future__ import annotations
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.formatting import choice_text, duration_text
-from dispatcher.core.times import known_end_us, span, timestamp
+from dispatcher.core.times import SECOND, known_end_us, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.shared.job_checks import ended_job, job_aboard
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import MOST
-from dispatcher.policy.defaults import expense_window_us
 from gig.v1 import job_pb2 as job_pb
 
 # --- Tips
@@ -50,6 +49,8 @@ def add_tip(state: MarketState, command: commands.AddTip, now_us: int, drafts: D
 
 # --- Expenses
 
+# For how long after the end of a job its courier can add expenses.
+EXPENSE_WINDOW_US = 30 * 60 * SECOND
 # Limits the expenses of a job, so that the client's bill stays readable.
 MAX_EXPENSES = 10
 
@@ -85,7 +86,7 @@ def _job_of_expense(state: MarketState, command: commands.AddExpense, now_us: in
     job = ended_job(state, command.job_id, command.past)
     if job.courier_id != command.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
         return job_aboard(state, command.job_id, command.courier_id, "an expense")
-    window_us = expense_window_us(state.policy_of(job).jobs)
+    window_us = min(EXPENSE_WINDOW_US, span(state.policy_of(job).jobs.memory))
     if now_us >= known_end_us(job) + window_us or job.job_id not in state.jobs:
         text = (
             f"job {job.job_id!r} has ended, and you can add expenses only for {duration_text(window_us)} after that: "

@@ -52,9 +52,9 @@ def stop_code(market: Market, job: job_pb.Job, number: int) -> str:
     return proofs.stop_code(market.state, job, number)
 
 
-def courier_for_recipient(market: Market, job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
+def courier_for_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
     """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``seen``."""
-    return disclosure.seen_by_recipient(market.state, job, seen)
+    return disclosure.seen_by_recipient(job, seen)
 
 
 def jobs(market: Market) -> Mapping[str, job_pb.Job]:

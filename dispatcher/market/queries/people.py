@@ -20,7 +20,7 @@ from dispatcher.market.shared.client_limits import limits_holder, limits_of, ope
 from dispatcher.market.state import couriers as courier_state
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.standing import Account
-from dispatcher.policy.defaults import late_report_rule
+from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.units import Ints
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -298,7 +298,7 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
     if found is None or found.state != courier_pb.COURIER_STATE_OFFLINE:
         return found is not None
     # A courier who has been online since then has chosen to go offline.
-    since_us = max(micros(found.online_time), state.time_us - late_report_rule(state.policy).within_us)
+    since_us = max(micros(found.online_time), state.time_us - LATE_REPORT_US)
     return any(row.courier_id == courier_id and micros(row.time) > since_us for row in state.interrupted.values())
 
 

@@ -12,7 +12,7 @@ from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.job_model.schedule import Trip, driving_us
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, keys_of, plan_stop, ready_us, visits_of, wanted_us
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
-from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
+from dispatcher.market.rounds.offers import ALTERNATIVES_KEPT, add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.shared.reservations import reserved_jobs, scheduling_of
 from dispatcher.market.state.market import MarketState
@@ -172,7 +172,7 @@ def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choic
     candidates = choice.candidates
     add_terms(reason, candidates, 0)
     reason.cost = int(candidates.cost[0])
-    for edge in range(1, min(len(candidates), 1 + state.policy.matching.alternatives_kept)):
+    for edge in range(1, min(len(candidates), 1 + ALTERNATIVES_KEPT)):
         other = reason.alternatives.add(cost=int(candidates.cost[edge]))
         other.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[edge])])]
         set_span(other.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))

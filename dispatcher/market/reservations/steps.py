@@ -15,7 +15,7 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
-from dispatcher.market.job_model.stops import FIRST, places_of, wanted_us
+from dispatcher.market.job_model.stops import wanted_us
 from dispatcher.market.reservations.decide import agree_ahead, end, end_with_terms, request_confirmation, time_out
 from dispatcher.market.reservations.offers import (
     Choice,
@@ -24,7 +24,6 @@ from dispatcher.market.reservations.offers import (
     fill_reservation_offer,
     problem_of_reservation,
 )
-from dispatcher.market.rounds.availability import availability_at
 from dispatcher.market.rounds.filter_counts import filter_counts
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay
 from dispatcher.market.rounds.plan_checks import plan_with
@@ -90,7 +89,7 @@ class ReservationStep:
             case _ if scheduling.HasField("offer_ahead") and self.now_us < last_offer_us(self.state.policy, job):
                 self._offer_ahead()
             case _:
-                self._queue_in_time()
+                self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
 
     @property
     def _pickup_us(self) -> int:
@@ -123,25 +122,6 @@ class ReservationStep:
             next_us = next_look_us(state.policy, job, last_us)
         event = self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, next_us)
         event.scheduling_postponed.gates.extend(filter_counts(choice.removed))
-
-    def _queue_in_time(self) -> None:
-        """Queue the job once the time left until the pickup is down to the expected wait plus the policy's slack."""
-        state, job = self.state, self.job
-        matching = state.policy.matching
-        if not matching.scheduling.HasField("eta_lead"):
-            self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
-            return
-        most_us = span(matching.scheduling.eta_lead)
-        found = availability_at(
-            state, places_of(job.spec)[FIRST].position, job.spec.kind, self.moved, self.now_us, self.set_aside
-        )
-        wait_us = most_us if found.wait_s is None else min(rounded_us(found.wait_s * SECOND), most_us)
-        lead_us = max(min(wait_us + span(matching.scheduling.slack), most_us), span(matching.lead_time))
-        start_us = self._pickup_us - lead_us
-        if self.now_us >= start_us:
-            self.drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id, expected_wait=duration(wait_us)))
-        else:
-            self._postpone(events_pb.POSTPONED_BECAUSE_COURIERS_NEAR, self._look_before(start_us), wait_us)
 
     # --- a courier has reserved the job
 

@@ -78,7 +78,7 @@ PLACES = QueuedJob._fields[:4]
 
 
 def job_columns(queue: dict[str, QueuedJob], skills: SkillColumns, now_us: int) -> OpenJobs:
-    """Return the columns of the open jobs. Raise ColumnError, whose row is the index of the job in the queue."""
+    """Return the columns of the open jobs. Raise ValueError, whose row is the index of the job in the queue."""
     values = zip(*queue.values(), strict=True) if queue else [()] * len(QueuedJob._fields)
     columns: dict[str, Any] = dict(zip(QueuedJob._fields, values, strict=True))
     whole = whole_columns(columns, INTEGER_COLUMNS)

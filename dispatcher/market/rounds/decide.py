@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
-from itertools import chain, compress
+from itertools import chain
 from math import inf
 
 import numpy as np
@@ -15,9 +15,9 @@ from dispatcher.core.times import DAY_US, SECOND, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import key_of
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
-from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, pickup_query, withdrawal
+from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, pickup_query
 from dispatcher.market.rounds.plan_checks import basis_changed
-from dispatcher.market.rounds.problem import Round, problem_of, revisable, supply, with_offered, with_overdue
+from dispatcher.market.rounds.problem import Round, problem_of, supply, with_overdue
 from dispatcher.market.shared.client_limits import yielding_jobs
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.drafts import Drafts
@@ -40,18 +40,16 @@ UNBACKED_SLOWDOWN = 100
 
 def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
     """Return the current matching problem without what is set aside, or None if there is nothing to decide."""
-    offers = revisable(state, set_aside)
     waiting = _waiting_rows(state, set_aside)
-    if not waiting and not offers:
+    if not waiting:
         return None
-    set_aside = _narrow_stale(state, offers, now_us, set_aside)
-    numbers, sharing = supply(state, offers, now_us, set_aside)
-    # With only open offers, and no other couriers to make them to, nothing can change.
-    if not numbers.size or (not waiting and numbers.size == len(offers)):
+    set_aside = _narrow_stale(state, now_us, set_aside)
+    numbers, sharing = supply(state, now_us, set_aside)
+    if not numbers.size:
         return None
     moved = moved.without(set_aside.absent)
-    queue = _backed_first(state, with_offered(state, offers, waiting), now_us)
-    problem = with_overdue(problem_of(state, numbers, sharing, moved, now_us, queue, offers), state, numbers, now_us)
+    queue = _backed_first(state, waiting, now_us)
+    problem = with_overdue(problem_of(state, numbers, sharing, moved, now_us, queue), state, numbers, now_us)
     if problem.solver is Solver.ROUTE_SEARCH:
         problem = replace(problem, expiring=_expiring(state, queue, now_us))
     plans = {
@@ -68,7 +66,6 @@ def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside:
         state.sequence,
         state.policy.version,
         state.columns.online_us[numbers],
-        offers,
         set_aside,
     )
 
@@ -99,11 +96,11 @@ def _backed_first(state: MarketState, queue: dict[str, QueuedJob], now_us: int) 
     return rows
 
 
-def _narrow_stale(state: MarketState, offers: tuple[str, ...], now_us: int, set_aside: SetAside) -> SetAside:
+def _narrow_stale(state: MarketState, now_us: int, set_aside: SetAside) -> SetAside:
     """Return what is set aside, with only those stale couriers who would otherwise take part in the round."""
     if not set_aside.stale:
         return set_aside
-    numbers = supply(state, offers, now_us, replace(set_aside, stale=frozenset()))[0]
+    numbers = supply(state, now_us, replace(set_aside, stale=frozenset()))[0]
     return replace(set_aside, stale=set_aside.stale.intersection(numbers.tolist()))
 
 
@@ -130,17 +127,15 @@ def settle_round(
     drafts: Drafts,
     unfillable: Collection[int] = (),
 ) -> None:
-    """Draft the event of a round, the withdrawal of offers that it revises, and its offers.
+    """Draft the event of a round and its offers.
 
     Stale pairs, whose job or courier has changed since the round was opened, are counted and left out. So are the
     ``unfillable`` edges.
     """
-    chosen = [edge for edge in chosen_edges(round_, assignment) if edge not in unfillable]
+    chosen = [edge for edge in chosen_edges(assignment) if edge not in unfillable]
     possible = [edge for edge in chosen if still_possible(state, round_, assignment, edge)]
     stale_pairs = sum(len(assignment.candidates.members(edge)) for edge in set(chosen) - set(possible))
     event = drafts.add(round_settled=_round_settled(state, round_, assignment, stale_pairs, len(unfillable)))
-    for offer_id, edge in revised_offers(state, round_, assignment, possible).items():
-        drafts.add(offer_answered=withdrawn(state, round_, assignment, offer_id, edge))
     # When a failed round is repeated without its failing edges, skip waves: their offers could fail again.
     others = {} if unfillable else wave_edges(state, round_, assignment, possible)
     for edge in possible:
@@ -161,19 +156,14 @@ def settle_round(
 
 def pickup_queries(state: MarketState, round_: Round, assignment: Assignment) -> list[RouteQuery]:
     """Return the legs to pickups that the offers of a solved round would show by the router's answer."""
-    possible = [edge for edge in chosen_edges(round_, assignment) if still_possible(state, round_, assignment, edge)]
+    possible = [edge for edge in chosen_edges(assignment) if still_possible(state, round_, assignment, edge)]
     edges = chain(possible, *wave_edges(state, round_, assignment, possible).values())
     return [query for edge in edges if (query := pickup_query(state, round_, assignment, edge))]
 
 
-def chosen_edges(round_: Round, assignment: Assignment) -> list[int]:
-    """Return the chosen edges that become new offers, in the order of their first jobs."""
-    edges = list(dict.fromkeys(edge for edge in assignment.edge[~assignment.held].tolist() if edge != MISSING))
-    offers, candidates = round_.problem.open_offers, assignment.candidates
-    if offers is None:
-        return edges
-    is_open = offers.contain(candidates.jobs[edges], candidates.courier[edges])
-    return list(compress(edges, ~is_open))
+def chosen_edges(assignment: Assignment) -> list[int]:
+    """Return the chosen edges that become offers, in the order of their first jobs."""
+    return list(dict.fromkeys(edge for edge in assignment.edge[~assignment.held].tolist() if edge != MISSING))
 
 
 def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possible: list[int]) -> dict[int, list[int]]:
@@ -203,7 +193,7 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
     number = round_.numbers.item(courier)
     for job in assignment.candidates.members(edge):
         record = state.jobs.get(round_.job_ids[job])
-        if record is None or not (record.state == lifecycle.QUEUED or _is_revisable(round_, state, record.offer_id)):
+        if record is None or record.state != lifecycle.QUEUED:
             return False
         if state.blocks_between(record.client_id, state.columns.ids[number]):
             return False
@@ -215,36 +205,8 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
     if state.columns.online_us[number] != round_.online_us[courier]:
         return False  # another shift can have another vehicle
     if courier not in round_.plans:
-        return bool(state.columns.available[number]) or _is_revisable(round_, state, courier_record.offer_id)
+        return bool(state.columns.available[number])
     return bool(state.columns.en_route[number]) and len(courier_record.plan) == len(round_.plans[courier])
-
-
-def _is_revisable(round_: Round, state: MarketState, offer_id: str) -> bool:
-    """Return whether the round may revise an offer that is still open."""
-    return bool(offer_id) and offer_id in round_.offers and offer_id in state.offers
-
-
-def revised_offers(state: MarketState, round_: Round, assignment: Assignment, edges: list[int]) -> dict[str, int]:
-    """Return the open offers that conflict with the edges, each with the first edge for which it is withdrawn."""
-    revised: dict[str, int] = {}
-    if not round_.offers:
-        return revised
-    for edge in edges:
-        number = round_.numbers.item(assignment.candidates.courier.item(edge))
-        of_jobs = [state.jobs[round_.job_ids[job]].offer_id for job in assignment.candidates.members(edge)]
-        for offer_id in (*of_jobs, state.couriers[state.columns.ids[number]].offer_id):
-            if offer_id in state.offers:
-                revised.setdefault(offer_id, edge)
-    return revised
-
-
-def withdrawn(
-    state: MarketState, round_: Round, assignment: Assignment, offer_id: str, edge: int
-) -> events_pb.OfferAnswered:
-    """Return the withdrawal of an open offer in favour of an edge."""
-    jobs = ", ".join(round_.job_ids[job] for job in assignment.candidates.members(edge))
-    better_s = span(state.policy.matching.commitment.revise_when_better_by) / SECOND
-    return withdrawal(state.offers[offer_id], f"revised: another courier for {jobs} saves {better_s:g} s or more")
 
 
 def outcome(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str, int]]:

@@ -43,6 +43,8 @@ from matching.solve.assignment import Assignment
 
 # Largest distance to a pickup in an offer, metres.
 LONGEST_PICKUP_M = 1e12
+# How many other couriers the reason of an offer names.
+ALTERNATIVES_KEPT = 3
 
 
 def fill_offer(
@@ -92,9 +94,9 @@ def fill_alternatives(
     reason: offer_pb.OfferReason, state: MarketState, round_: Round, assignment: Assignment, offered: Sequence[int]
 ) -> None:
     """Add the best couriers who get no offer of the job. ``offered``: the edges that become its offers."""
-    kept, job = state.policy.matching.alternatives_kept, assignment.candidates.jobs.item(offered[0], 0)
-    others = assignment.alternatives(job, kept + len(offered) - 1).tolist()
-    for other in [edge for edge in others if edge not in offered[1:]][:kept]:
+    job = assignment.candidates.jobs.item(offered[0], 0)
+    others = assignment.alternatives(job, ALTERNATIVES_KEPT + len(offered) - 1).tolist()
+    for other in [edge for edge in others if edge not in offered[1:]][:ALTERNATIVES_KEPT]:
         _fill_alternative(reason.alternatives.add(), state, round_, assignment, other)
 
 

@@ -16,10 +16,9 @@ from dispatcher.market.job_model.stops import MOST_STOPS, StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.state.rounds import QueuedJob, job_row
+from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.market.travel.plans import left_us, overdue_stop
-from dispatcher.policy.defaults import widest_reach_us
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
@@ -27,7 +26,6 @@ from matching.problem import (
     Bools,
     Commitment,
     Insertion,
-    OpenOffers,
     Problem,
     Sharing,
     Solver,
@@ -36,6 +34,8 @@ from matching.problem import (
 
 # A courier with more stops ahead gets no offer, because the work of adding a job grows with the cube of their number.
 LONGEST_SHARED_PLAN = 30
+# The reach of a job that has waited long, as a multiple of the policy's max_reach.
+WIDEST_REACH = 4
 
 _SOLVERS = complete(
     {
@@ -63,7 +63,7 @@ class Round:
     """A matching problem. ``job_ids[i]`` is the id of job i, ``numbers[j]`` the number of courier j.
 
     ``plans[j]``: the stops that courier j had accepted when the round was opened; couriers without a plan
-    are missing. ``online_us[j]``: when their shift began. ``offers``: open offers that the round may revise.
+    are missing. ``online_us[j]``: when their shift began.
     ``set_aside``: jobs and couriers that were left out.
     """
 
@@ -76,7 +76,6 @@ class Round:
     state_sequence: int
     policy_version: int
     online_us: Ints
-    offers: tuple[str, ...] = ()
     set_aside: SetAside = NOTHING
 
     @property
@@ -86,36 +85,15 @@ class Round:
         return f"the round at {time:%Y-%m-%d %H:%M:%S} UTC (after event {self.state_sequence})"
 
 
-def revisable(state: MarketState, set_aside: SetAside = NOTHING) -> tuple[str, ...]:
-    """Return the open offers that a round may withdraw for a better match, if the policy allows it.
-
-    Only offers to couriers without other jobs qualify. Operators' offers and wave offers are never revised.
-    """
-    if not state.policy.matching.commitment.HasField("revise_when_better_by"):
-        return ()
-    with_offer = state.columns.has_offer
-    return tuple(
-        offer_id
-        for offer_id, offer in state.offers.items()
-        if not offer.intervention_decision_id
-        and not offer.wave_size
-        and set_aside.jobs.isdisjoint(offered.job_id for offered in offer.jobs)
-        and (number := state.courier_index[offer.courier_id]) not in set_aside.absent
-        and with_offer[number]
-    )
-
-
-def supply(
-    state: MarketState, offers: tuple[str, ...], now_us: int, set_aside: SetAside = NOTHING
-) -> tuple[Ints, Bools]:
+def supply(state: MarketState, now_us: int, set_aside: SetAside = NOTHING) -> tuple[Ints, Bools]:
     """Return the numbers of the couriers in a round, ascending, and whether each has jobs and can take more.
 
-    A round includes free couriers, the couriers of ``offers`` that may be revised, couriers with jobs if the policy
-    allows sharing, and couriers who will be free within the policy's horizon, who get no offer yet.
+    A round includes free couriers, couriers with jobs if the policy allows sharing, and couriers who will be free
+    within the policy's horizon, who get no offer yet.
     """
     columns, matching = state.columns, state.policy.matching
     free = set_aside.present(columns.available_numbers())
-    if not (offers or matching.sharing.under_way or matching.HasField("forward")):
+    if not (matching.sharing.under_way or matching.HasField("forward")):
         return free, np.zeros(free.size, bool)
     busy = set_aside.present(columns.en_route_numbers())
     limit = matching.sharing.jobs_per_courier if matching.sharing.under_way else 0
@@ -128,8 +106,6 @@ def supply(
     if matching.HasField("forward"):
         rest = busy[~can_share]
         later = rest[columns.end_us[rest] <= now_us + span(matching.forward.horizon)]
-    with_offer = np.array([state.courier_index[state.offers[offer_id].courier_id] for offer_id in offers], np.int64)
-    free = np.concatenate([free, with_offer])
     numbers = np.concatenate([free, sharing, later])
     order = np.argsort(numbers, kind="stable")
     is_sharing = np.concatenate([np.zeros(free.size, bool), np.ones(sharing.size, bool), np.zeros(later.size, bool)])
@@ -143,12 +119,10 @@ def problem_of(
     moved: PositionDelta,
     now_us: int,
     queue: dict[str, QueuedJob] | None = None,
-    offers: tuple[str, ...] = (),
 ) -> Problem:
     """Return the matching problem of a round.
 
-    ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs. ``offers``: offers
-    that may be revised; ``queue`` must include their jobs.
+    ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs.
     """
     queue, floor = state.queue if queue is None else queue, state.policy.floor
     assert state.travel is not None, "a market is opened with its policy"
@@ -159,7 +133,6 @@ def problem_of(
         exclusions=exclusions(state, queue, numbers, now_us),
         travel=state.travel,
         at_s=now_us / SECOND,
-        open_offers=_open_offers(state, offers, queue, numbers),
         truncated=_truncated(state, queue),
         planned=_planned(state, queue, numbers),
         **_rules(state.policy.matching.SerializeToString(), bool(floor.per_online_hour or floor.engaged.per_hour)),
@@ -193,7 +166,7 @@ def _rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
         "solver": _SOLVERS[matching.solver],
         "candidates_per_job": matching.candidates_per_job,
         "max_reach_s": span(matching.max_reach) / SECOND,
-        "widest_reach_s": widest_reach_us(matching) / SECOND,
+        "widest_reach_s": WIDEST_REACH * span(matching.max_reach) / SECOND,
         "sharing": _sharing(matching.sharing),
         "commitment": _commitment(matching),
         "keep_promises": matching.promise.keep,
@@ -218,7 +191,6 @@ def _sharing(policy: policy_pb.SharingPolicy) -> Sharing:
 def _commitment(policy: policy_pb.MatchingPolicy) -> Commitment:
     return Commitment(
         wait_while_safe=policy.commitment.wait_while_safe,
-        slack_s=span(policy.commitment.slack) / SECOND,
         next_round_s=span(policy.batch_window) / SECOND,
     )
 
@@ -237,29 +209,3 @@ def _planned(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> 
         return None
     index_of = {number: index for index, number in enumerate(numbers.tolist())}
     return np.array([index_of.get(state.planned.get(job_id, MISSING), MISSING) for job_id in queue], np.int64)
-
-
-def with_offered(state: MarketState, offers: tuple[str, ...], waiting: dict[str, QueuedJob]) -> dict[str, QueuedJob]:
-    """Return the waiting jobs, followed by the jobs of offers that may be revised."""
-    offered = [job.job_id for offer_id in offers for job in state.offers[offer_id].jobs]
-    rows = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in offered}
-    return waiting | rows if rows else waiting
-
-
-def _open_offers(
-    state: MarketState, offers: tuple[str, ...], queue: dict[str, QueuedJob], numbers: Ints
-) -> OpenOffers | None:
-    if not offers:
-        return None
-    index_of = {job_id: index for index, job_id in enumerate(queue)}
-    offer = np.full(len(queue), MISSING, np.int64)
-    for index, offer_id in enumerate(offers):
-        offer[[index_of[job.job_id] for job in state.offers[offer_id].jobs]] = index
-    records = [state.offers[offer_id] for offer_id in offers]
-    number = np.array([state.courier_index[one.courier_id] for one in records], np.int64)
-    return OpenOffers(
-        offer=offer,
-        courier=np.searchsorted(numbers, number).astype(np.int64),
-        size=np.array([len(one.jobs) for one in records], np.int64),
-        worth_s=span(state.policy.matching.commitment.revise_when_better_by) / SECOND,
-    )

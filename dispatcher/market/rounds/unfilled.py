@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.market.rounds.decide import chosen_edges, revised_offers, still_possible, wave_edges, withdrawn
+from dispatcher.market.rounds.decide import chosen_edges, still_possible, wave_edges
 from dispatcher.market.rounds.offers import fill_alternatives, fill_offer
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.market import MarketState
@@ -31,7 +31,7 @@ def unfilled(
             if (error := _offer_error(state, round_, assignment, edge, now_us)) is not None
         }
 
-    chosen = chosen_edges(round_, assignment)
+    chosen = chosen_edges(assignment)
     if found := failing(chosen):
         return found
     possible = [edge for edge in chosen if still_possible(state, round_, assignment, edge)]
@@ -42,8 +42,6 @@ def _offer_error(state: MarketState, round_: Round, assignment: Assignment, edge
     """Return the exception that making the offer of an edge raises, or None. Changes nothing."""
     try:
         if still_possible(state, round_, assignment, edge):
-            for offer_id, better in revised_offers(state, round_, assignment, [edge]).items():
-                withdrawn(state, round_, assignment, offer_id, better)
             offer = offer_pb.Offer()
             fill_offer(offer, state, round_, assignment, edge, 0, now_us)
             fill_alternatives(offer.reason, state, round_, assignment, [edge])

@@ -12,7 +12,7 @@ from dispatcher.languages import N_, Language
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import NEVER, key_of, stop_text
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
-from dispatcher.market.rounds.problem import problem_of, revisable, supply, with_overdue
+from dispatcher.market.rounds.problem import problem_of, supply, with_overdue
 from dispatcher.market.shared.client_limits import yielding_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -52,8 +52,8 @@ def explain_wait(
     job = state.job(job_id)
     if job.state != lifecycle.QUEUED:
         raise WrongState("JOB_STATE", f"job {job_id!r} is {lifecycle.state_name(job.state)}", job_id=job_id)
-    numbers, sharing = supply(state, (), now_us, set_aside)
-    stale = supply(state, (), now_us)[0].size - numbers.size
+    numbers, sharing = supply(state, now_us, set_aside)
+    stale = supply(state, now_us)[0].size - numbers.size
     removed = {EligibilityFilter.POSITION: stale} if stale else {}
     if numbers.size:
         rows = {job_id: job_row(job, state.job_rules, state.zones)}
@@ -80,7 +80,7 @@ def explain_wait(
 def problem_of_pair(state: MarketState, job_id: str, courier_id: str, moved: PositionDelta, now_us: int) -> Problem:
     """Return the matching problem of one job and one courier alone."""
     number = state.courier_index[courier_id]
-    numbers, sharing = supply(state, revisable(state), now_us)
+    numbers, sharing = supply(state, now_us)
     alone = numbers == number
     rows = {job_id: job_row(state.job(job_id), state.job_rules, state.zones)}
     problem = problem_of(state, numbers[alone], sharing[alone], moved, now_us, rows)

@@ -26,15 +26,15 @@ def limits_holder(state: MarketState, client_id: str) -> str:
 def has_lowered_limit(state: MarketState, client_id: str) -> bool:
     """Return whether an operator allows a client less than the policy does."""
     own = state.own_limits.get(client_id, policy_pb.ClientLimits())
-    return any(limit < getattr(state.client_limits, field.name) for field, limit in own.ListFields())
+    return any(limit < getattr(state.policy.client_limits, field.name) for field, limit in own.ListFields())
 
 
 def limits_of(state: MarketState, client_id: str) -> policy_pb.ClientLimits:
     """Return all limits of a client: those that an operator has set, and the policy's for the rest. Do not edit it."""
     own = state.own_limits.get(limits_holder(state, client_id))
     if own is None:
-        return state.client_limits
-    limits = copied(state.client_limits)
+        return state.policy.client_limits
+    limits = copied(state.policy.client_limits)
     limits.MergeFrom(own)
     return limits
 

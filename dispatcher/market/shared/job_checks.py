@@ -13,6 +13,7 @@ from dispatcher.core.times import SECOND, micros
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import check_cash
 from dispatcher.market.job_model.loads import check_loads
+from dispatcher.market.job_model.parameters import DROPOFF_HORIZON_US
 from dispatcher.market.job_model.schedule import driving_us, schedule
 from dispatcher.market.job_model.stops import (
     FIRST,
@@ -234,7 +235,7 @@ def _check_windows(
         if start_us < now_us - PAST_PICKUP_US and not is_quoted:
             raise InvalidField(field_of(FIRST, "after"), "must not be in the past", "PAST_SCHEDULE")
         check_at_most(state, field_of(FIRST, "after"), start_us, now_us + rules.schedule_horizon_us, "BEYOND_HORIZON")
-    horizon_us = max(start_us, now_us) + rules.dropoff_horizon_us
+    horizon_us = max(start_us, now_us) + DROPOFF_HORIZON_US
     visits, passed = visits_of(job, rules.usual_service_us), 0 if before is None else stops_passed(before)
     for number in stop_numbers(job.spec)[passed:]:
         after_us, before_us = visits[number].after_us, visits[number].before_us

@@ -51,9 +51,6 @@ def next_look_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int 
     scheduling, pickup_us = policy.matching.scheduling, wanted_us(job)
     if scheduling.HasField("offer_ahead") and now_us < last_offer_us(policy, job):
         return max(now_us, pickup_us - span(scheduling.offer_ahead))
-    if scheduling.HasField("eta_lead"):
-        look_us = max(now_us, pickup_us - span(scheduling.eta_lead))
-        return look_us if look_us < pickup_us - span(policy.matching.lead_time) else None
     return None
 
 

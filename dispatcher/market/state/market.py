@@ -37,7 +37,7 @@ from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
 from dispatcher.money.surge import SurgeField
 from dispatcher.money.tariffs import rates_of, tariff_for
-from dispatcher.policy.defaults import client_limits, time_zone_of
+from dispatcher.policy.defaults import time_zone_of
 from geo.positions.cells import CellCache, CellGrid
 from geo.travel.models import TravelTime
 from geo.travel.roads.model import Roads
@@ -196,7 +196,6 @@ class MarketState:
     # Parts of the policy in the form that events need
     time_zone: ZoneInfo = field(init=False)
     job_rules: JobRules = field(init=False)
-    client_limits: policy_pb.ClientLimits = field(init=False)
     score_rules: ScoreRules = field(init=False)
     standing_rules: tuple[StandingRule, ...] = field(init=False)
     memory_us: int = field(init=False)
@@ -222,7 +221,6 @@ class MarketState:
         self.policy, self.time_zone_rules = policy, time_zone_rules
         self.time_zone = time_zone_of(policy, time_zone_rules)
         self.job_rules = job_rules_of(policy)
-        self.client_limits = client_limits(policy)
         self.score_rules = score_rules_of(policy.ratings)
         self.standing_rules = standing_rules_of(policy.standing)
         self.memory_us, self.max_wait_us = span(policy.jobs.memory), span(policy.jobs.max_wait)

@@ -197,12 +197,9 @@ def next_exclusion(offers: policy_pb.OfferPolicy, before: Exclusion | None, now_
 
 
 def wait_us(offers: policy_pb.OfferPolicy, times: int) -> int:
-    """Return the wait in microseconds after this many refusals, 1 or more.
-
-    Without ``backoff``, the wait is constant.
-    """
+    """Return the wait in microseconds after this many refusals, 1 or more."""
     first, backoff = span(offers.reoffer_after), offers.backoff
-    if times <= 1 or not offers.HasField("backoff"):
+    if times <= 1:
         return first
     steps = min(times, MAX_STEPS) - 1
     grown = max(first * backoff.growth**steps, span(backoff.least) * backoff.growth ** (steps - 1))

@@ -18,13 +18,15 @@ from dispatcher.market.job_model.stops import point_of
 from dispatcher.market.state.couriers import NOWHERE, START_DECIMALS
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.policy.defaults import client_view_rule
+from dispatcher.policy.defaults import home_m
 from geo.travel.models import one_great_circle_m
 from geo.units import Point, from_e7, on_grid_e7, to_e7
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import tracking_pb2 as tracking_pb
 from matching.problem import Couriers
 
+# The decimals of a degree that positions keep: about 10 m, and about 1 km if they are coarse.
+DECIMALS, COARSE_DECIMALS = 4, 2
 # The largest error, in metres, of a position that is rounded to whole degrees.
 DEGREE_ERROR_M = 78_700
 # Clients see a coarse position until the courier is this far from the last stop of another client, in metres.
@@ -47,11 +49,11 @@ def disclosed(state: MarketState, courier_id: str, job_id: str, here: Point, *, 
     """
     if state.policy.travel.HasField("planar"):  # the plane of a benchmark has no homes
         return Disclosed(here, 0, is_coarse=False)
-    rule, last = client_view_rule(state.policy), state.clocks[courier_id].position
+    last = state.clocks[courier_id].position
     is_own = any(visit.point == last for visit in state.visits(job_id))
     was_elsewhere = not is_own and one_great_circle_m(*last, *here) < LEFT_STOP_M
     is_coarse = not is_next or was_elsewhere or is_near_home(state, courier_id, here)
-    decimals = rule.coarse_decimals if is_coarse else rule.decimals
+    decimals = COARSE_DECIMALS if is_coarse else DECIMALS
     return Disclosed(_rounded(to_e7(here[0]), to_e7(here[1]), decimals), _error_m(decimals), is_coarse)
 
 
@@ -66,7 +68,7 @@ def seen_by_client(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> 
     return SeenAt(*disclosed(state, courier.courier_id, job_id, here, is_next=is_next).point, time_us)
 
 
-def seen_by_recipient(state: MarketState, job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
+def seen_by_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
     """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``seen``.
 
     The job's other stops are other people's doors, so the position is also coarse until the courier has left them.
@@ -79,9 +81,8 @@ def seen_by_recipient(state: MarketState, job: job_pb.Job, seen: job_pb.JobCouri
         here, shown.accuracy_metres = point_of(seen.position), seen.accuracy_metres
         doors = (point_of(stop.place.position) for stop in job.spec.stops)
         if open_stops or any(one_great_circle_m(*door, *here) < LEFT_STOP_M for door in doors):
-            decimals = client_view_rule(state.policy).coarse_decimals
-            here = _rounded(to_e7(here[0]), to_e7(here[1]), decimals)
-            shown.accuracy_metres = _error_m(decimals)
+            here = _rounded(to_e7(here[0]), to_e7(here[1]), COARSE_DECIMALS)
+            shown.accuracy_metres = _error_m(COARSE_DECIMALS)
         shown.position.latitude, shown.position.longitude = here
     return shown
 
@@ -90,9 +91,9 @@ def seen_by_anyone(state: MarketState, moved: PositionDelta) -> PositionDelta:
     """Return the coarse positions of all couriers online, for a client whose job none of them has accepted."""
     if state.policy.travel.HasField("planar"):
         return moved
-    numbers, decimals = state.columns.online_numbers(), client_view_rule(state.policy).coarse_decimals
+    numbers = state.columns.online_numbers()
     latitude_e7, longitude_e7 = (
-        on_grid_e7(all_e7[numbers], decimals) for all_e7 in state.columns.positions_with(moved)
+        on_grid_e7(all_e7[numbers], COARSE_DECIMALS) for all_e7 in state.columns.positions_with(moved)
     )
     return PositionDelta(numbers, latitude_e7, longitude_e7)
 
@@ -101,9 +102,8 @@ def coarse_couriers(state: MarketState, couriers: Couriers) -> Couriers:
     """Return the couriers of a matching problem as any client may know them: also their next places are coarse."""
     if state.policy.travel.HasField("planar"):
         return couriers
-    decimals = client_view_rule(state.policy).coarse_decimals
     names = (place + axis for place in ("", "destination_", "reserved_") for axis in ("latitude", "longitude"))
-    return replace(couriers, **{name: getattr(couriers, name).round(decimals) for name in names})
+    return replace(couriers, **{name: getattr(couriers, name).round(COARSE_DECIMALS) for name in names})
 
 
 def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
@@ -116,7 +116,7 @@ def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
     start = columns.start_latitude_e7.item(number), columns.start_longitude_e7.item(number)
     destination = columns.home_latitude_e7.item(number), columns.home_longitude_e7.item(number)
     homes = (_rounded(*home, START_DECIMALS) for home in (start, destination) if home[0] != NOWHERE)
-    reach_m = client_view_rule(state.policy).home_m + _error_m(START_DECIMALS)
+    reach_m = home_m(state.policy) + _error_m(START_DECIMALS)
     return start[0] == NOWHERE or any(one_great_circle_m(*home, *here) <= reach_m for home in homes)
 
 

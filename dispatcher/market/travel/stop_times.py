@@ -80,9 +80,7 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         return
     first, *_, last = visits_of(job, state.job_rules.usual_service_us)
     if rule.HasField("preparation") and job.spec.kind == DELIVERY and not has_ready_window(job):
-        seconds = span(rule.preparation) / SECOND
-        if not rule.fixed_preparation:
-            seconds = _estimate_s(state, PREPARATION, first.point, now_us, seconds)
+        seconds = _estimate_s(state, PREPARATION, first.point, now_us, span(rule.preparation) / SECOND)
         latest_us = trip_of(job, state.job_rules, now_us).latest_start_us - MARGIN_US
         set_time(job.estimated_ready_time, max(min(now_us + round(seconds) * SECOND, latest_us), now_us))
     if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times

@@ -64,7 +64,7 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
         # A courier with accepted stops ahead would drive on to them instead of waiting.
         may_wait = ~here_or_later(routes >= costs.first_accepted)
         sets_off_s = np.where(may_wait, served_s - nodes.service_s[routes] - driving_s, sets_off_s)
-    is_due = (sets_off_s < rule.next_round_s + rule.slack_s) | np.isin(routes, 2 * problem.expiring)
+    is_due = (sets_off_s < rule.next_round_s) | np.isin(routes, 2 * problem.expiring)
     must = is_pickup & here_or_later(is_pickup & is_due)
     if sharing.one_pickup:
         # The pickups before the first drop-off are one visit.

@@ -259,7 +259,7 @@ class RouteCosts:
         end_s, shift_left_s = served_s[-1], couriers.shift_left_s[courier]
         last = np.where(length, routes[length - 1, np.arange(length.size)], self._first_start + courier)
         cost: Floats = np.einsum("wb,wb->b", nodes.weight[routes], served_s)
-        cost += weights.deadhead * driving_s.sum(axis=0) + weights.shift_end * np.maximum(end_s - shift_left_s, 0)
+        cost += weights.deadhead * driving_s.sum(axis=0)
         cost += self._time_price * np.minimum(end_s + self._back_s[last] * couriers.pace[courier], shift_left_s)
         cost -= self._bonus[courier] * (length > self.accepted_length[courier])
         if weights.waiting_at_pickup:

@@ -31,8 +31,8 @@ class HttpLimits:
     connections: int
     header_s: float
     body_s: float
-    idle_s: float
-    request_s: float
+    idle_s: float = 75.0
+    request_s: float = 60.0
 
 
 class Connections:

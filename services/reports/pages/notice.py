@@ -39,7 +39,6 @@ _AUTOMATED = {kind: words for kind, words in DECISIONS.items() if kind not in ("
 _TERMS = {
     "detour": N_("detours, and a vehicle that is slower than others"),
     "income_gap": N_("how much less than the average you have earned per hour"),
-    "kept_offer": N_("whether you already have an open offer of the job"),
 }
 _MEASURED = N_(
     "A weight alone says little, because couriers differ much in some parameters and hardly in others. So the table "

@@ -9,8 +9,6 @@ import asyncio
 import logging
 
 from dispatcher.core.errors import DispatchError
-from dispatcher.market import queries
-from dispatcher.policy.defaults import client_view_rule
 from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.rounds import Rounds
@@ -125,6 +123,6 @@ class Dispatch:
                 return
             if self._served.accepting:
                 try:
-                    watches.update_couriers(client_view_rule(queries.policy(self._served.market)).update_every_us)
+                    watches.update_couriers()
                 except Exception as error:  # a failed update must not end the loop
                     self._failures.report(Loop.WATCHES, error, "updating watched jobs")

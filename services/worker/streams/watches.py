@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND
 from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.queries.tracking import JobCouriers, ShownCourier
 from gig.v1 import job_pb2 as job_pb
@@ -21,6 +22,8 @@ from services.worker.failures import Failures, Loop
 
 # The largest number of changes that wait for a watcher. Beyond it, the oldest are dropped. Each contains the whole job.
 MAX_QUEUE = 64
+# The shortest market time between two positions of a courier that a watcher gets.
+UPDATE_EVERY_US = 5 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +97,8 @@ class JobWatches:
         for updates in watched.queues:
             _put(updates, update)
 
-    def update_couriers(self, every_us: int) -> None:
-        """Send what has changed about the couriers of watched jobs since ``every_us`` market microseconds ago.
+    def update_couriers(self) -> None:
+        """Send what has changed about the couriers of watched jobs since UPDATE_EVERY_US ago.
 
         ETAs that have changed a lot are sent at once. Skip watchers who have not read the last update.
         """
@@ -104,7 +107,7 @@ class JobWatches:
             watched = self._jobs[job_id]
             if watched.shown is None:  # the job's own update will show the courier once the acceptance is durable
                 continue
-            is_due = now_us - watched.shown_us >= every_us or shown.is_rescheduled(watched.shown)
+            is_due = now_us - watched.shown_us >= UPDATE_EVERY_US or shown.is_rescheduled(watched.shown)
             if is_due and shown.differs(watched.shown):
                 watched.shown, watched.shown_us = shown, now_us
                 for updates in watched.queues:

@@ -55,7 +55,6 @@ def full_policy() -> policy_pb.Policy:
     found = policy.load("city")
     found.matching.CopyFrom(policy.load("shared").matching)
     found.matching.forward.horizon.seconds = 600
-    found.matching.commitment.revise_when_better_by.seconds = 60
     found.matching.promise.allowance.seconds = 600
     found.matching.promise.ride_detour_share = 0.5
     found.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
@@ -112,7 +111,6 @@ def _checked(changes: list[tuple[FieldPath, Any]]) -> policy_pb.Policy | None:
     if travel.HasField("planar"):
         chosen.ClearField("surge")
         chosen.ClearField("nudges")
-        chosen.matching.scheduling.ClearField("eta_lead")
         travel.planar.metres_per_minute = travel.planar.metres_per_minute or 300.0
     try:
         return policy.checked(chosen)
@@ -299,9 +297,7 @@ def _at_one_end(end: int, model: str) -> list[tuple[FieldPath, Any]]:
     changes = [(path, values[end]) for path in PATHS if (values := [v for v in _values(path) if v is not None])]
     of_model = f"travel.{model}."
     kept = [(path, value) for path, value in changes if path.name.startswith(of_model) or "travel." not in path.name]
-    # The last solver is the route search, which revises no offers.
-    no_revision = [(path, None) for path in PATHS if end and path.last.name == "revise_when_better_by"]
-    return [*kept, *_repairs(), *no_revision]
+    return [*kept, *_repairs()]
 
 
 def _repairs() -> list[tuple[FieldPath, Any]]:
@@ -318,7 +314,6 @@ def _repairs() -> list[tuple[FieldPath, Any]]:
         # Each of these times must leave room for the next one.
         "matching.scheduling.offer_ahead": 24 * HOUR_NS,
         "matching.scheduling.confirm_before": 4 * HOUR_NS,
-        "matching.scheduling.eta_lead": 2 * HOUR_NS,
         "matching.scheduling.time_to_answer": HOUR_NS,
         "matching.scheduling.time_to_confirm": HOUR_NS,
         "matching.lead_time": HOUR_NS,

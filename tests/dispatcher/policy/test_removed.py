@@ -34,3 +34,13 @@ def test_a_learned_travel_model_becomes_its_straight_line_with_a_warning(kind: s
     caplog.clear()
     convert(event)
     assert not caplog.text
+
+
+@pytest.mark.parametrize(("alternatives", "is_lost"), [(3, False), (5, True)])
+def test_a_parameter_that_became_a_constant_warns_only_of_another_value(
+    alternatives: int, is_lost: bool, caplog
+) -> None:
+    event = events_pb.Event(policy_set={"policy": policy.preset("plain")})
+    event.policy_set.policy.matching.MergeFromString(bytes([7 << 3, alternatives]))
+    assert convert(event).policy_set.policy == policy.preset("plain")
+    assert ("matching.alternatives_kept" in caplog.text) == is_lost

@@ -18,7 +18,7 @@ from geo.zones import geojson
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import LONGEST_NAME, MAX_POINTS, MAX_ZONES, zones_from_geojson, zones_of_log
 from geo.zones.zone_set import Rule, ZoneSet
-from tests.support.zones import collection, grid, square
+from tests.support.zones import collection, grid, membership, square
 
 CITY, AIRPORT = square(0, 0, 10, name="city"), square(1, 1, 1, name="airport", rule="queue")
 
@@ -184,7 +184,7 @@ def test_look_ups_of_one_point_and_of_many_agree_with_the_polygons(features: lis
     zones = zones_from_geojson(collection(*features))
     latitudes, longitudes = np.array(points, float).T
     inside = [[polygon.intersects(shapely.Point(lng, lat)) for polygon in drawn] for lat, lng in points]
-    assert zones.membership(latitudes, longitudes).T.tolist() == inside
+    assert membership(zones, latitudes, longitudes).T.tolist() == inside
     assert [[zone.name for zone in zones.at(*point)] for point in points] == [
         [f"z{index}" for index, held in enumerate(row) if held] for row in inside
     ]
@@ -195,7 +195,7 @@ def test_look_ups_of_one_point_and_of_many_agree_with_the_polygons(features: lis
         next((number for number, index in enumerate(queues) if row[index]), -1) for row in inside
     ]
     sent: ZoneSet = pickle.loads(pickle.dumps(zones))
-    assert sent.membership(latitudes, longitudes).tolist() == zones.membership(latitudes, longitudes).tolist()
+    assert membership(sent, latitudes, longitudes).tolist() == membership(zones, latitudes, longitudes).tolist()
     assert [(zone.name, zone.rule) for zone in sent.zones] == [(zone.name, zone.rule) for zone in zones.zones]
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson, zones_of_log
-from tests.support.zones import collection
+from tests.support.zones import collection, membership
 
 WORLD = [[-180, -90], [180, -90], [180, 90], [-180, 90], [-180, -90]]
 
@@ -52,8 +52,8 @@ def test_a_box_contains_the_same_points_at_any_longitude(
     zones = zones_from_geojson(collection(zone(*rings)))
     x, y = np.array([0.9, 0.3, 0.3, -0.1, 1.1]), np.array([0.9, 0.3, 0.9, 0.5, 0.5])
     lng, lat = west + x * width, np.clip(south + y * height, -90, 90)
-    assert zones.membership(lat, lng).tolist() == [[True, not hole, True, False, False]]
-    assert zones_of_log(zones.document).membership(lat, lng).tolist() == [[True, not hole, True, False, False]]
+    assert membership(zones, lat, lng).tolist() == [[True, not hole, True, False, False]]
+    assert membership(zones_of_log(zones.document), lat, lng).tolist() == [[True, not hole, True, False, False]]
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_a_box_contains_the_same_points_at_any_longitude(
 def test_the_whole_world_is_a_zone(ring: list, read: Any) -> None:
     zones = read(collection(zone(ring)))
     points = np.array([[0, 0], [51, 7], [-41, 174], [64, -179.9], [10, 180], [10, -180], [90, 0], [-90, 33]], float).T
-    assert zones.membership(*points).all()
+    assert membership(zones, *points).all()
 
 
 def test_a_band_around_the_globe_contains_every_longitude() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson
-from tests.support.zones import CITY, STATION, collection, square
+from tests.support.zones import CITY, STATION, collection, membership, square
 
 
 def test_a_market_without_zones_serves_the_world() -> None:
@@ -68,7 +68,7 @@ def test_many_points_together_are_in_the_same_zones_as_one_by_one() -> None:
     zones = zones_from_geojson(collection(hole, {**square(0, 0, 1, name="islands"), "geometry": islands}, STATION))
     rng = np.random.default_rng(4)
     latitudes, longitudes = rng.uniform(-1, 11, 100_000), rng.uniform(-1, 27, 100_000)
-    member = zones.membership(latitudes, longitudes)
+    member = membership(zones, latitudes, longitudes)
     assert member.shape == (3, 100_000)
     for index in rng.integers(0, 100_000, 300).tolist():
         alone = [zone.name for zone in zones.at(latitudes[index], longitudes[index])]

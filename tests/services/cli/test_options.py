@@ -57,9 +57,9 @@ def test_the_command_receives_the_value_of_the_option() -> None:
 
 
 def test_values_are_shown_with_their_units() -> None:
-    printed = CliRunner().invoke(app(), ["config", "--http-idle-seconds", "30"], env={"COLUMNS": "120"})
-    (line,) = (line for line in printed.stdout.splitlines() if "http_idle_seconds" in line)
-    assert line.split() == ["http_idle_seconds", "30.0", "seconds", "flag"]
+    printed = CliRunner().invoke(app(), ["config", "--http-body-seconds", "30"], env={"COLUMNS": "120"})
+    (line,) = (line for line in printed.stdout.splitlines() if "http_body_seconds" in line)
+    assert line.split() == ["http_body_seconds", "30.0", "seconds", "flag"]
 
 
 def test_prometheus_accepts_the_options_for_tls_of_earlier_versions() -> None:

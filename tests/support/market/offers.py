@@ -29,13 +29,11 @@ def sharing(**changes: object) -> policy_pb2.Policy:
 COURIERS = ("bo", "cy", "di", "ed", "flo")
 
 
-def waves_of(size: int, revise_s: int = 0, spread_s: int = 0) -> Bench:
+def waves_of(size: int, spread_s: int = 0) -> Bench:
     chosen = policy.load("plain")
     chosen.offers.wave_size = size
     if spread_s:
         chosen.offers.wave_spread.seconds = spread_s
-    if revise_s:
-        chosen.matching.commitment.revise_when_better_by.seconds = revise_s
     return Bench(chosen)
 
 

@@ -34,7 +34,7 @@ JOBS, COURIERS = 4, 10
 # Degrees: a quarter of about three by three kilometres.
 QUARTER = 0.01
 CAR = 2
-WEIGHTS = replace(crowded.WEIGHTS, shift_end=0.3, courier_time=0.4, income_gap=30.0)
+WEIGHTS = replace(crowded.WEIGHTS, courier_time=0.4, income_gap=30.0)
 # A stop as a row of the columns of ``JobStops``, with the ride limit of its job.
 Row = dict[str, Any]
 

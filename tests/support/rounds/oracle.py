@@ -280,7 +280,6 @@ class Oracle:
             + max(weights.detour, weights.pickup_time) * (trips - fastest)
             + weights.waiting_at_pickup * (drive.waited - unchanged.waited)
             + weights.deadhead * (drive.driven - unchanged.driven - fastest)
-            + weights.shift_end * (max(drive.now - shift, 0) - max(unchanged.now - shift, 0))
             + self._time_cost(drive, unchanged, shift, self._pace(courier))
             - weights.courier_waiting * couriers.idle_s[courier]
             - weights.income_gap * couriers.income_gap[courier]

@@ -19,7 +19,7 @@ from tests.system.in_process import serving
 @needs_recorded_days
 async def test_a_replayed_day_gives_everyone_the_statement_of_the_ledger(postgres, pool) -> None:
     instance = read_instance(REAL / "0r50t75s2p125")
-    chosen = with_instance_rules(policy.load("mdrp-greedy"), instance.parameters)
+    chosen = with_instance_rules(policy.load("mdrp-batch"), instance.parameters)
     events = (await asyncio.to_thread(MdrpSimulation(instance, chosen).run)).events
     ledger, faults = check_ledger(events)
     assert faults == []

@@ -81,14 +81,12 @@ class Shifts(Model):
 class Idle(Model):
     """Where a courier drives after each ``after_s`` without a job, unless already driving.
 
-    "stand": nowhere. "return": to the place where the shift began. "cruise": to the nearest of ``choices`` pickups,
-    drawn from the requests of the past hour. "retrace": to the pickup of the next job that the trace recorded for this
-    courier.
+    "stand": nowhere. "return": to the place where the shift began. "retrace": to the pickup of the next job that the
+    trace recorded for this courier.
     """
 
-    model: Literal["stand", "return", "cruise", "retrace"] = "stand"
+    model: Literal["stand", "return", "retrace"] = "stand"
     after_s: Annotated[float, Field(ge=1.0, le=86_400.0)] = 300.0
-    choices: Annotated[int, Field(ge=1, le=100)] = 3
 
 
 class Repositioning(Model):

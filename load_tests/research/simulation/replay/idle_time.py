@@ -1,17 +1,17 @@
 """The state of a simulated courier, and its behaviour between jobs.
 
-An idle courier stands, returns, cruises, drives to surge, follows advice, or works for another platform.
+An idle courier stands, returns, drives to surge, follows advice, or works for another platform.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 import numpy as np
 
-from dispatcher.core.times import HOUR_US, SECOND, micros, span
+from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
 from geo.positions.cells import centre_of
@@ -157,7 +157,7 @@ class IdleTime:
                 at = now + round(in_s * SECOND)
                 self._replay.schedule(at, Priority.IDLE, lambda then: self._work_elsewhere(courier, period, then))
 
-    # --- returning, retracing and cruising
+    # --- returning and retracing
 
     def _schedule_move(self, courier: SimulatedCourier, period: int, now: int) -> None:
         at = now + round(self._model.idle.after_s * SECOND)
@@ -175,12 +175,7 @@ class IdleTime:
         self._schedule_move(courier, period, now)
 
     def _idle_target(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
-        match self._model.idle.model:
-            case "return":
-                return courier.base
-            case "retrace":
-                return self._next_recorded_pickup(courier, now)
-        return self._recent_pickup(courier, now)
+        return courier.base if self._model.idle.model == "return" else self._next_recorded_pickup(courier, now)
 
     def _next_recorded_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
         """Return the pickup of the courier's next recorded job in this shift, or else the courier's position."""
@@ -192,20 +187,6 @@ class IdleTime:
                 if requests.at_us[row] > now or (job is not None and job.state in lifecycle.WAITING):
                     return requests.places[row][:2]
         return courier.at(now)
-
-    def _recent_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
-        """Return the nearest of some random pickups of the past hour, or the courier's position if there is none."""
-        requests, here = self._replay.scenario.day.requests, courier.at(now)
-        first, end = bisect_left(requests.at_us, now - HOUR_US), bisect_right(requests.at_us, now)
-        if first == end:
-            return here
-        shares = (
-            draw(self._seed, RngStream.CRUISING, courier.number, now // SECOND, choice)
-            for choice in range(self._model.idle.choices)
-        )
-        pickups = [requests.places[first + int(share * (end - first))][:2] for share in shares]
-        travel = self._replay.scenario.day.travel
-        return min(pickups, key=lambda pickup: travel.leg(*here, pickup[0], pickup[1], now / SECOND)[1])
 
     # --- repositioning
 

@@ -13,7 +13,7 @@ from dispatcher.core.money import minor_units_in
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.parameters import longest_shift_us
+from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.job_model.schedule import schedule
 from dispatcher.market.travel.speeds import PROFILES, model_mps, pace
 from geo.travel.roads.model import Roads
@@ -160,7 +160,7 @@ class TraceReplay(Simulation):
             may_reorder=self._is_judged,
         )
         # The market refuses a shift end that is too far ahead, so a very long shift is sent without one.
-        if courier.shift_end_us <= now + longest_shift_us(self.policy):
+        if courier.shift_end_us <= now + LONGEST_SHIFT_US:
             online.shift_end.CopyFrom(timestamp(courier.shift_end_us))
         self.decide(commands.GoOnline(courier_id=courier.courier_id, online=online), now)
         courier.online = courier.on_shift = True

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, PolicyError, WrongState
-from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.log.verification import violations
@@ -19,7 +19,6 @@ from dispatcher.market import Market, queries
 from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.ledger_check import check_ledger
-from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2
@@ -164,7 +163,7 @@ def test_a_policy_that_ends_a_job_before_its_task_opens_is_refused() -> None:
         chosen(task_after={"seconds": 7200}, end_after={"seconds": 3600})
     with pytest.raises(PolicyError, match=r"jobs\.lost_contact\.task_after"):
         chosen(task_after={"seconds": 1})
-    assert lost_contact_rule(chosen(task_after={"seconds": 7200})).end_after_us == 7200 * SECOND
+    assert chosen(task_after={"seconds": 7200}).jobs.lost_contact.end_after.seconds == 7200
 
 
 @given(
@@ -204,8 +203,8 @@ class _Phone:
         """Return the policy's deadline, counted from the last contact or the expected drop-off, whichever is later."""
         stops = queries.courier(self.bench.market, "bo").plan
         expected = next(stop for stop in stops if stop.job_id == job_id and stop.kind == job_pb2.STOP_KIND_DROPOFF)
-        rule = lost_contact_rule(queries.policy(self.bench.market))
-        return max(self.heard_us, micros(expected.expected_time), self.resumed_us) + rule.end_after_us
+        rule = queries.policy(self.bench.market).jobs.lost_contact
+        return max(self.heard_us, micros(expected.expected_time), self.resumed_us) + span(rule.end_after)
 
 
 ACTIONS = st.lists(
@@ -243,7 +242,7 @@ def _act(bench: Bench, phone: _Phone, action: str, seconds: int) -> None:
             bench.wait(seconds)
         case "look":
             # The part of the server, which knows the last contact with the phone.
-            if bench.now - phone.heard_us >= lost_contact_rule(queries.policy(bench.market)).task_after_us:
+            if bench.now - phone.heard_us >= span(queries.policy(bench.market).jobs.lost_contact.task_after):
                 events = bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=phone.heard_us))
                 assert kinds(events) == (["contact_lost"] if held and not silent else [])
         case "end":

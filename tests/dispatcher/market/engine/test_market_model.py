@@ -47,19 +47,18 @@ class MarketModel(RushRules, SeriesRules):
         policy=st.sampled_from(["shared", "plain", "prop22", "nyc-tlc", "fairwork", "delivery", "rides"]),
         on_account=st.booleans(),
         on_roads=st.booleans(),
-        revise=st.booleans(),
         wave=st.sampled_from([0, 3]),
         chance=CHANCE,
         target=jobs,
     )
-    def open(self, policy, on_account, on_roads, revise, wave, chance):
+    def open(self, policy, on_account, on_roads, wave, chance):
         chosen = load(policy)
         chosen.offers.wave_size = wave
         chosen.payments.on_account = on_account
         chosen.ClearField("notice_period")
         chosen.jobs.nobody_there.follow_up = chance.randint(1, 2)
         scheduling = chosen.matching.scheduling
-        scheduling.offer_ahead.seconds, scheduling.eta_lead.seconds = 86_400, 900
+        scheduling.offer_ahead.seconds = 86_400
         scheduling.time_to_answer.seconds, scheduling.confirm_before.seconds = 300, 1200
         scheduling.time_to_confirm.seconds = scheduling.slack.seconds = 300
         chosen.reviews.second_opinion_basis_points = 5000
@@ -68,8 +67,6 @@ class MarketModel(RushRules, SeriesRules):
             rule_.min_count = 1
         if chosen.floor.HasField("engaged"):
             chosen.floor.engaged.period.seconds = 3600
-        if revise:
-            chosen.matching.commitment.revise_when_better_by.seconds = 30
         self.bench = Bench(chosen, collection(WEST), Roads(RiverCity() if on_roads else None))
         return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
 
@@ -404,7 +401,7 @@ def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions()
     reached = Counter()
     for seed in (14, 15, 32, *range(16, 32), *range(33, 60)):  # put seeds first that together reach everything
         model, chance = MarketModel(reached), Random(seed)
-        model.open("shared", on_account=seed % 3 == 0, on_roads=seed % 4 == 1, revise=seed % 2, wave=3, chance=chance)
+        model.open("shared", on_account=seed % 3 == 0, on_roads=seed % 4 == 1, wave=3, chance=chance)
         model.rush(chance, steps=150)
         model.teardown()
         if all(reached[name] for name in wanted):

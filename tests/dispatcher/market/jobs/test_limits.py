@@ -36,13 +36,11 @@ def refusal(call: Callable[..., object], *args: object, **more: object) -> Inval
     return refused.value
 
 
-@pytest.mark.parametrize("limit_s", [None, 3600, 2 * DAY_S])
 @pytest.mark.parametrize("after_s", [None, 0, 5000])
-def test_the_latest_arrival_is_within_the_policys_horizon(limit_s, after_s) -> None:
-    bench = Bench(with_limits(**({} if limit_s is None else {"dropoff_horizon": limit_s})))
-    horizon_s = 7 * DAY_S if limit_s is None else limit_s
+def test_the_latest_arrival_is_within_seven_days(after_s) -> None:
+    bench = Bench()
     times = {} if after_s is None else {"pickup_after": timestamp(START + after_s * SECOND)}
-    latest = START + ((after_s or 0) + horizon_s) * SECOND
+    latest = START + ((after_s or 0) + 7 * DAY_S) * SECOND
     fault = refusal(bench.place, dropoff_before=timestamp(latest + SECOND), **times)
     assert fault.field == "spec.dropoff_before"
     assert fault.description == f"must be at most {moment_text(latest, UTC)}"
@@ -98,13 +96,9 @@ def test_a_policy_without_a_longest_trip_gets_the_default() -> None:
     assert refusal(bench.place, dropoff=PARIS).reason == "TRIP_TOO_LONG"
 
 
-@pytest.mark.parametrize("limit_s", [None, 3600])
-def test_a_shift_beyond_the_policys_limit_is_refused(limit_s) -> None:
-    chosen = policy.load("plain")
-    if limit_s is not None:
-        chosen.couriers.longest_shift.seconds = limit_s
-    bench = Bench(chosen)
-    latest = START + (7 * DAY_S if limit_s is None else limit_s) * SECOND
+def test_a_shift_of_more_than_seven_days_is_refused() -> None:
+    bench = Bench()
+    latest = START + 7 * DAY_S * SECOND
 
     def online(until: int) -> None:
         position = place_at(HERE).position

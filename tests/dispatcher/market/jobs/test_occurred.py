@@ -13,7 +13,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.log.projections import Rows
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
@@ -21,13 +21,12 @@ from dispatcher.market.couriers.snapshot import restore_clock
 from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
-from dispatcher.policy.defaults import late_report_rule
+from dispatcher.policy.defaults import LATE_REPORT_US, reach_of
 from geo.positions.presence import Sightings, first_possible_us
 from geo.travel.models import great_circle_m
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
-from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from services.worker.host.applied_event import applied
 from tests.support.kit import HERE, THERE, Bench
@@ -197,8 +196,6 @@ def test_steps_reported_late_count_as_if_they_had_been_reported_at_once(
 def begun(preset: str, jobs: int) -> Bench:
     """Let Bo accept as many jobs as the policy allows before the first pickup. Positions set no bounds."""
     chosen = policy.load(preset)
-    chosen.couriers.late_reports.within.seconds = 86_400
-    chosen.couriers.late_reports.position_error_metres = 5_000
     bench = Bench(chosen)
     bench.hold([f"job-{number}" for number in range(jobs)])
     return bench
@@ -217,16 +214,13 @@ def send(bench: Bench, waiting: list[tuple[str, str, int]]) -> None:
         st.tuples(st.integers(-5_000, 5_000), st.sampled_from([HERE, THERE, FAR, (40.752, -73.979)])), max_size=8
     ),
     offset_s=st.sampled_from([0, 0, 120, -600]),
-    within_s=st.sampled_from([0, 600, 7_200]),
     presence=st.booleans(),
 )
-def test_the_time_that_counts_is_always_within_the_bounds(gaps, claims, seen, offset_s, within_s, presence) -> None:
+def test_the_time_that_counts_is_always_within_the_bounds(gaps, claims, seen, offset_s, presence) -> None:
     chosen = policy.load("nyc-tlc")
-    chosen.couriers.late_reports.within.seconds = within_s
     bench = Bench(chosen)
     bench.assign()
     start = bench.now
-    rule = late_report_rule(queries.policy(bench.market))
     known = sightings(*((start + second * SECOND, place) for second, place in seen))
     for step, gap, claim in zip(("ARRIVED", "PICKED_UP", "COMPLETED"), gaps, claims, strict=True):
         job = bench.job()
@@ -244,12 +238,12 @@ def test_the_time_that_counts_is_always_within_the_bounds(gaps, claims, seen, of
         assert micros(body.occurred.reported_time) == device_us
         assert span(body.occurred.clock_offset) == offset_s * SECOND
         counts_us, claimed_us = micros(body.occurred.time), bench.now + claim * SECOND
-        assert max(earlier, bench.now - within_s * SECOND) <= counts_us <= bench.now
+        assert max(earlier, bench.now - LATE_REPORT_US) <= counts_us <= bench.now
         assert counts_us >= min(claimed_us, bench.now)
         assert (counts_us == claimed_us) == (body.occurred.bound == events_pb.OCCURRED_BOUND_UNSPECIFIED)
         stop = THERE if step == "COMPLETED" else HERE
         if counts_us < bench.now and known.times_us.size <= 2:
-            assert first_possible_us(known, *stop, counts_us, bench.now, rule.reach) == counts_us
+            assert first_possible_us(known, *stop, counts_us, bench.now, reach_of(chosen)) == counts_us
     job = bench.job()
     assert micros(job.arrive_time) <= micros(job.pickup_time) <= micros(job.end_time) <= bench.now
     if presence:
@@ -314,11 +308,3 @@ def test_tips_and_ratings_are_possible_after_the_report() -> None:
     bench.now += 2 * SECOND
     with pytest.raises(WrongState):
         bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=100))
-
-
-def test_a_policy_publishes_the_bounds_of_late_reports() -> None:
-    made = policy.checked(policy.load("plain"))
-    assert made.couriers.late_reports == policy_pb.LateReportPolicy(
-        within=duration(7_200 * SECOND), fastest_mps=40.0, position_error_metres=300
-    )
-    assert late_report_rule(policy_pb.Policy()) == late_report_rule(made)

@@ -21,7 +21,7 @@ DELIVERY = types_pb2.JOB_KIND_DELIVERY
 SLOW, FAST = HERE, north(200)
 
 
-def market(fixed: bool = False, jobs_per_offer: int = 1) -> Bench:
+def market(jobs_per_offer: int = 1) -> Bench:
     """Return a market with a courier, which at first expects goods after 10 min and offers jobs at once."""
     chosen = policy.load("plain")
     chosen.matching.lead_time.seconds = 2400
@@ -31,7 +31,7 @@ def market(fixed: bool = False, jobs_per_offer: int = 1) -> Bench:
     chosen.fares[1].waiting_per_minute, chosen.fares[1].waiting_free.seconds = 30, 180
     chosen.matching.promise.probability = 0.9
     estimates = chosen.jobs.estimates
-    estimates.preparation.seconds, estimates.fixed_preparation, estimates.stop_durations = 600, fixed, True
+    estimates.preparation.seconds, estimates.stop_durations = 600, True
     bench = Bench(chosen)
     bench.online()
     return bench
@@ -76,15 +76,14 @@ def check(bench: Bench) -> None:
     assert Market.replay(bench.log).snapshot() == Market.restore(saved).snapshot() == saved
 
 
-@pytest.mark.parametrize(("fixed", "expected_s"), [(False, [1200, 240, 600]), (True, [600, 600, 600])])
-def test_the_market_learns_each_kitchen_and_door_across_a_snapshot(fixed: bool, expected_s: list[int]) -> None:
-    bench = market(fixed)
+def test_the_market_learns_each_kitchen_and_door_across_a_snapshot() -> None:
+    bench = market()
     for number, (shop, waits_s) in enumerate([(SLOW, 1245), (FAST, 285)] * 5):
         assign(bench, f"job-{number}", pickup=shop)
         deliver(bench, f"job-{number}", waits_s)
     check(bench)
     bench.market = Market.restore(bench.market.snapshot())
-    assert [estimate_s(bench, shop) for shop in (SLOW, FAST, north(900))] == pytest.approx(expected_s, abs=100)
+    assert [estimate_s(bench, shop) for shop in (SLOW, FAST, north(900))] == pytest.approx([1200, 240, 600], abs=100)
     job, new = bench.place(kind=DELIVERY), market().place(kind=DELIVERY)
     assert job.usual_dropoff_duration.seconds == pytest.approx(120, abs=20)
     assert (job.fare.total, job.pay.total) == (new.fare.total, new.pay.total)

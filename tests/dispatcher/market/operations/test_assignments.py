@@ -210,15 +210,3 @@ def test_the_newest_position_of_the_courier_counts() -> None:
     seen = commands.SeenAt(place.latitude, place.longitude, bench.now)
     assign(bench, seen=seen)
     assert bench.state() == "OFFERED"
-
-
-def test_no_round_replaces_the_courier_whom_an_operator_chose() -> None:
-    chosen = policy.load("plain")
-    chosen.matching.commitment.revise_when_better_by.seconds = 1
-    bench = Bench(chosen)
-    bench.online("far", at=(40.77, -73.98))
-    bench.place()
-    assign(bench, courier_id="far")
-    bench.online("near")
-    bench.round()
-    assert bench.job().courier_id == "far"

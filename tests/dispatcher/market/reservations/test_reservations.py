@@ -363,30 +363,11 @@ def test_without_the_policy_scheduled_jobs_only_join_the_queue():
     assert kinds(until_pickup(bench, 10 * MINUTE)) == ["job_queued"]
 
 
-def test_matching_begins_earlier_where_couriers_are_far_away():
-    bench = Bench(policy.parse('extends = "plain"\n[matching.scheduling]\neta_lead = "2700s"', "test"))
-    scheduled(bench)
-    (queued,) = [one for one in until_pickup(bench, 44 * MINUTE) if one.HasField("job_queued")]
-    assert queued.job_queued.expected_wait.seconds == 45 * MINUTE
-
-
-def test_matching_begins_at_the_lead_time_where_couriers_are_near():
-    bench = Bench(policy.parse('extends = "plain"\n[matching.scheduling]\neta_lead = "2700s"', "test"))
-    for number in range(20):
-        bench.online(f"bo-{number}")
-    scheduled(bench)
-    until_pickup(bench, 11 * MINUTE)
-    assert bench.state() == "SCHEDULED"
-    until_pickup(bench, 10 * MINUTE)
-    assert bench.state() == "QUEUED"
-
-
 @pytest.mark.parametrize(
     ("text", "field"),
     [
         ('offer_ahead = "3600s"', "offer_ahead"),
         ('offer_ahead = "86400s"\nconfirm_before = "1200s"', "confirm_before"),
-        ('eta_lead = "60s"', "eta_lead"),
     ],
 )
 def test_a_policy_with_times_that_do_not_fit_is_refused(text: str, field: str):

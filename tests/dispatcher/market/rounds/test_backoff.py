@@ -143,12 +143,6 @@ def test_every_preset_publishes_how_the_wait_grows() -> None:
     assert "offered to you again after 5 min at the earliest. Each time the wait becomes 2 times as long" in public
 
 
-def test_a_policy_without_backoff_has_a_constant_wait() -> None:
-    earlier = offers(7.0)
-    earlier.ClearField("backoff")
-    assert {wait_us(earlier, times) for times in range(1, 9)} == {7 * SECOND}
-
-
 def test_a_snapshot_keeps_the_count() -> None:
     bench = Decliners(offers(1.0))
     bench.turned_down(30)

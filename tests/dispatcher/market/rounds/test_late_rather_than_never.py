@@ -66,17 +66,16 @@ def test_a_ride_expires_after_the_longest_wait_and_a_delivery_needs_attention() 
 
 
 @pytest.mark.parametrize(
-    ("travel_s", "waited_s", "widest", "state"),
+    ("travel_s", "waited_s", "state"),
     [
-        (1_200, 290, "", "QUEUED"),
-        (1_200, 310, "", "OFFERED"),
-        (3_500, DAY_S, "", "OFFERED"),
-        (3_700, DAY_S, "", "QUEUED"),
-        (1_200, DAY_S, 'matching.widest_reach = "900s"', "QUEUED"),
+        (1_200, 290, "QUEUED"),
+        (1_200, 310, "OFFERED"),
+        (3_500, DAY_S, "OFFERED"),
+        (3_700, DAY_S, "QUEUED"),
     ],
 )
-def test_the_reach_of_each_job_widens_while_it_waits(travel_s: int, waited_s: int, widest: str, state: str) -> None:
-    bench = Bench(policy.changed(policy.load("plain"), widest))
+def test_the_reach_of_each_job_widens_while_it_waits(travel_s: int, waited_s: int, state: str) -> None:
+    bench = Bench()
     bench.place(kind=DELIVERY)
     bench.wait(waited_s)
     bench.place("new", "eve", kind=DELIVERY)

@@ -137,17 +137,6 @@ def test_a_courier_with_a_job_and_offers_of_several_jobs_get_no_rivals() -> None
     assert (offer.courier_id, offer.wave_size) == ("bo", 0)
 
 
-def test_a_round_does_not_revise_the_offers_of_a_wave() -> None:
-    bench = waves_of(2, revise_s=10)
-    for courier_id, latitude in (("bo", 40.77), ("cy", 40.771)):
-        bench.online(courier_id, (latitude, HERE[1]))
-    bench.place()
-    bench.round()
-    bench.online("di", HERE)
-    bench.round()
-    assert set(offers_by_courier(bench)) == {"bo", "cy"}
-
-
 def test_couriers_learn_that_others_have_the_offer_but_not_who() -> None:
     bench = offered()
     offer = offers_by_courier(bench)["cy"]

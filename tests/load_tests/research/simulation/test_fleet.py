@@ -1,4 +1,4 @@
-"""A fleet is inferred from the trips, and its free couriers stand, return or cruise."""
+"""A fleet is inferred from the trips, and its free couriers stand or return."""
 
 from __future__ import annotations
 
@@ -64,8 +64,8 @@ def test_an_inferred_fleet_serves_remote_requests_and_large_parties(tmp_path: Pa
     assert record.states == {"completed": 3}
 
 
-@pytest.mark.parametrize(("model", "waits"), [("stand", True), ("return", False), ("cruise", False)])
-def test_a_courier_who_returns_or_cruises_is_back_for_the_next_request(tmp_path: Path, model: str, waits: bool) -> None:
+@pytest.mark.parametrize(("model", "waits"), [("stand", True), ("return", False)])
+def test_a_courier_who_returns_is_back_for_the_next_request(tmp_path: Path, model: str, waits: bool) -> None:
     trace = trace_of(tmp_path, "10:00Z,50,8,50.015,8,1", "10:40Z,50,8,50.015,8,1")
     behaviour = settings.parse(f'name = "x"\n[couriers]\nshifts.chains = {{}}\nidle.model = "{model}"', "x")
     record, _ = replay_day(prepare_scenario(trace, policy.load("plain"), behaviour, 1))

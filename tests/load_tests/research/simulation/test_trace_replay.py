@@ -181,10 +181,10 @@ def test_couriers_far_from_the_requests_stay_there(noon: Trace) -> None:
     assert max(online) == pytest.approx(max(far["latitude"].to_pylist()))
 
 
-def test_very_long_shifts_are_worked_to_their_end(noon: Trace) -> None:
-    strict = policies.load("plain")
-    strict.couriers.longest_shift.seconds = 3600
-    events, _, replay = replayed(noon, strict, settings.load("fixed"))
+def test_very_long_shifts_are_worked_to_their_end(noon: Trace, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in ("dispatcher.market.couriers.decide", "load_tests.research.simulation.replay.trace_replay"):
+        monkeypatch.setattr(f"{module}.LONGEST_SHIFT_US", 3600 * SECOND)
+    events, _, replay = replayed(noon, policies.load("plain"), settings.load("fixed"))
     assert max(np.subtract(replay.scenario.day.roster.offline_us, replay.scenario.day.roster.online_us)) > 3600 * SECOND
     came = [event.courier_online.courier_id for event in events if event.HasField("courier_online")]
     assert set(came) == set(replay.scenario.day.roster.courier_ids)
