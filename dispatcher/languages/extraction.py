@@ -19,7 +19,7 @@ from babel.messages.pofile import write_po
 
 from dispatcher.languages.language import CODES, Catalogue
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[2]
 PACKAGES = ("dispatcher", "load_tests", "services")
 TRANSLATED = CODES[1:]
 # A template with a syntax error must fail, and JavaScript has messages inside template strings.
