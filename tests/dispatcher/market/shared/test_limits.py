@@ -11,6 +11,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import ClientLimitReached, WrongState
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.log.conversion import convert
 from dispatcher.market import Market, queries
 from dispatcher.market.state.positions import PositionDelta
 from gig.v1 import job_pb2 as job_pb
@@ -251,5 +252,5 @@ def test_series_that_are_due_together_meet_the_limit_and_record_why() -> None:
 def test_a_stored_policy_without_limits_has_the_defaults() -> None:
     bench = market()
     bench.log[1].policy_set.policy.ClearField("client_limits")
-    status = queries.client_limit_status(Market.replay(bench.log), "ann")
+    status = queries.client_limit_status(Market.replay(map(convert, bench.log)), "ann")
     assert status.limits == policy.load("plain").client_limits
