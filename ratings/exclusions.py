@@ -52,10 +52,15 @@ class Circumstances:
 
 @dataclass(frozen=True, slots=True)
 class Exclusion:
-    """The reason why a rating does not count, as a cause and in words."""
+    """The reason why a rating does not count.
+
+    ``tag``: the tag that has this cause, if any. Otherwise ``numbers`` holds the stars of this rating and of the other
+    side's for a retaliation, and else the whole seconds of the wait or the outage.
+    """
 
     cause: Cause
-    reason: str
+    tag: str = ""
+    numbers: tuple[int, ...] = ()
 
 
 def exclusion(
@@ -65,22 +70,21 @@ def exclusion(
     causes = [(tag, rules.tags[tag]) for tag in tags if tag in rules.tags]
     for tag, cause in causes:
         if cause is Cause.SAFETY_REPORT:
-            return Exclusion(cause, f"tagged {tag!r}: a human looks at it before it counts")
+            return Exclusion(cause, tag)
     others = seen.others_stars
     if others is not None and max(stars, others) <= rules.retaliation_stars:
-        return Exclusion(Cause.RETALIATION, f"{stars} stars in answer to {others}")
+        return Exclusion(Cause.RETALIATION, numbers=(stars, others))
     if stars >= 5:
         return None  # nothing went wrong
     if causes:
         tag, cause = causes[0]
-        return Exclusion(cause, f"tagged {tag!r}, which the rated person could not control")
+        return Exclusion(cause, tag)
     if rules.outage_s is not None and seen.away_s >= rules.outage_s:
-        return Exclusion(Cause.APP_FAULT, f"the service was away for {seen.away_s:.0f} s during the job")
+        return Exclusion(Cause.APP_FAULT, numbers=(round(seen.away_s),))
     if not of_courier:
         return None
     if rules.preparation_wait_s is not None and seen.waited_at_pickup_s >= rules.preparation_wait_s:
-        wait = f"the courier waited {seen.waited_at_pickup_s:.0f} s at the pickup for the goods"
-        return Exclusion(Cause.LATE_PREPARATION, wait)
+        return Exclusion(Cause.LATE_PREPARATION, numbers=(round(seen.waited_at_pickup_s),))
     if rules.assignment_wait_s is not None and seen.waited_for_accept_s >= rules.assignment_wait_s:
-        return Exclusion(Cause.LATE_ASSIGNMENT, f"the job waited {seen.waited_for_accept_s:.0f} s for a courier")
+        return Exclusion(Cause.LATE_ASSIGNMENT, numbers=(round(seen.waited_for_accept_s),))
     return None

@@ -1,4 +1,4 @@
-"""Format times, distances and choices for sentences."""
+"""Format times, shares and choices for sentences."""
 
 from __future__ import annotations
 
@@ -66,21 +66,6 @@ def moment_text(time_us: int, zone: tzinfo, form: Callable[[datetime], str] = "{
     return f"{form(local)} {name if name.isalpha() else f'UTC{offset[:3]}:{offset[3:5]}'}"
 
 
-def distance_text(metres: float) -> str:
-    """Format metres, rounded: "300 m", "4.7 km"."""
-    return f"{metres / 1000:.1f} km" if metres >= 1000 else f"{metres:.0f} m"
-
-
-def exact_km_text(metres: int) -> str:
-    """Format whole metres without rounding: "4.72 km"."""
-    return f"{_trimmed(f'{metres / 1000:.3f}')} km"
-
-
-def miles_text(miles: float) -> str:
-    """Format miles to a thousandth: "2.933 miles"."""
-    return f"{_trimmed(f'{miles:.3f}')} miles"
-
-
 def percent_text(basis_points: int) -> str:
     """Format hundredths of a percent: "12.5 %"."""
     return f"{basis_points / 100:g} %"
@@ -94,7 +79,3 @@ def plural(count: int, noun: str) -> str:
 def choice_text(enum: Any, number: int) -> str:
     """Return a value of a protobuf enum in plain words: FAULT_NOBODY becomes "nobody"."""
     return value_name(enum, number).replace("_", " ")
-
-
-def _trimmed(number: str) -> str:
-    return number.rstrip("0").rstrip(".")

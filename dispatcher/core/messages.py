@@ -28,7 +28,7 @@ def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
     descriptor = descriptor_of(record)
     if descriptor.full_name == descriptor_of(kind).full_name:
         yield record
-    for name, is_repeated in _fields_towards(descriptor, descriptor_of(kind).full_name):
+    for name, is_repeated in fields_towards(descriptor, descriptor_of(kind).full_name):
         if is_repeated:
             for element in getattr(record, name):
                 yield from contained(element, kind)
@@ -38,7 +38,7 @@ def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
 
 def contained_at(record: Any, kind: type[Record], prefix: str = "") -> Iterator[tuple[str, Record]]:
     """Yield the messages of one type below a message, each after its path, such as ``spec.stops[0].place``."""
-    for name, is_repeated in _fields_towards(descriptor_of(record), descriptor_of(kind).full_name):
+    for name, is_repeated in fields_towards(descriptor_of(record), descriptor_of(kind).full_name):
         value = getattr(record, name)
         elements = enumerate(value) if is_repeated else [(None, value)] if record.HasField(name) else []
         for index, element in elements:
@@ -50,7 +50,7 @@ def contained_at(record: Any, kind: type[Record], prefix: str = "") -> Iterator[
 
 
 @cache
-def _fields_towards(descriptor: Descriptor, kind: str) -> tuple[tuple[str, bool], ...]:
+def fields_towards(descriptor: Descriptor, kind: str) -> tuple[tuple[str, bool], ...]:
     """Return the fields whose messages are or contain a type: (name, whether the field is repeated)."""
     return tuple((field.name, field.is_repeated) for field in descriptor.fields if _leads_to(field, kind))
 

@@ -12,8 +12,8 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain import sentences
 from dispatcher.explain.index import DecisionKey, decisions_of
-from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.languages import ENGLISH, Language
+from dispatcher.languages.reasons import sentence_of, write_sentence, write_sentences
 from dispatcher.market.shared.plausibility import consequence_sentence, flag_sentence
 from dispatcher.money.tariffs import saturated
 from dispatcher.policy.defaults import time_zone_of
@@ -73,7 +73,8 @@ def explain(
     body = event.WhichOneof("body")
     _EXPLAIN[body](decision, key, getattr(event, body), language.in_zone(time_zone_of(policy)))
     for line in (*decision.fare.lines, *decision.pay.lines):
-        line.rule = reworded(line.rule, language)
+        write_sentence(line, language)
+    write_sentences(decision)
     return decision
 
 
@@ -87,7 +88,7 @@ def _explain_price(
     _add_input(decision, "trip_duration", job.trip_duration.seconds, "s")
     if job.HasField("surge"):
         decision.surge.CopyFrom(job.surge)
-        decision.rule = job.surge.rule
+        decision.rule = sentence_of(job.surge)
         _add_input(decision, "surge_multiplier", job.surge.multiplier_percent, "%")
         _add_input(decision, "demand", job.surge.demand, "jobs")
         _add_input(decision, "supply", job.surge.supply, "couriers")
@@ -219,7 +220,7 @@ def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.Jo
     _add_input(decision, "score_before", rating.score_before, "stars")
     _add_input(decision, "score_after", rating.score_after, "stars")
     counts = rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
-    decision.rule = "ratings" if counts else f"ratings.exclusions: {rating.excluded_because}"
+    decision.rule = "ratings" if counts else f"ratings.exclusions: {sentence_of(rating)}"
     decision.sentence = sentences.rating(rating, language)
 
 
@@ -294,7 +295,7 @@ def _explain_intervention(
     decision.intervention.CopyFrom(body.intervention)
     # Neither side of a job learns the other's id. The client does not see what the courier agreed to.
     about_courier = key.person_id == body.intervention.courier_id
-    for name in ("client_id",) if about_courier else ("courier_id", "evidence", "accepted_violations"):
+    for name in ("client_id",) if about_courier else ("courier_id", "evidence", "accepted_violations", "why"):
         decision.intervention.ClearField(name)
     amount = _add_balance(decision, key.person_id, body.postings) if body.HasField("postings") else 0
     shown = events_pb.OperatorActed(intervention=decision.intervention, postings=body.postings)

@@ -44,7 +44,7 @@ def _operator_acted(body: events_pb.OperatorActed, words: Narrator) -> str:
     about = body.intervention
     if about.kind == pb.INTERVENTION_KIND_SEND_NOTICE:
         return words.gettext("{courier} gets the notice “{notice}”.", courier=about.courier_id, notice=about.notice)
-    violations = words.violations(about.accepted_violations)
+    violations = words.violations(about)
     return words.gettext("The plan breaks constraints: {violations}.", violations=violations) if violations else ""
 
 

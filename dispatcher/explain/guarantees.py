@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from dispatcher.core import money
-from dispatcher.core.formatting import choice_text, percent_text
+from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import SECOND, WEEK_US, span
-from dispatcher.languages import ENGLISH, N_, Language
-from dispatcher.languages.quantities import amount, quantity
+from dispatcher.languages import ENGLISH, N_, Language, quantities
+from dispatcher.languages.quantities import amount
 from dispatcher.money.tariffs import BASIS_POINTS
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -52,11 +51,11 @@ def comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENG
 def _engaged_sentence(floor: policy_pb.EngagedFloor, currency: str, language: Language) -> str:
     hourly = amount(floor.per_hour, currency, language)
     if floor.share_basis_points != BASIS_POINTS:
-        share = quantity(percent_text(floor.share_basis_points), language)
+        share = quantities.percent(floor.share_basis_points / 100, language)
         hourly = language.gettext("{share} of {amount}", share=share, amount=hourly)
     parts = [language.gettext("{amount} for each hour", amount=hourly)] if floor.per_hour else []
     if floor.per_mile_thousandths:
-        rate = quantity(money.rate(floor.per_mile_thousandths, currency), language)
+        rate = quantities.rate(floor.per_mile_thousandths, currency, language)
         parts.append(language.gettext("{amount} for each mile", amount=rate))
     period = _period_text((span(floor.period) or WEEK_US) // SECOND, language)
     rates = language.gettext(" plus ").join(parts)
@@ -68,12 +67,10 @@ def _engaged_sentence(floor: policy_pb.EngagedFloor, currency: str, language: La
 def _job_sentence(row: policy_pb.JobFloor, currency: str, language: Language) -> str:
     rates = ((row.per_mile_thousandths, N_("{amount} a mile")), (row.per_minute_thousandths, N_("{amount} a minute")))
     text = language.gettext(" plus ").join(
-        language.gettext(message, amount=quantity(money.rate(rate, currency), language))
-        for rate, message in rates
-        if rate
+        language.gettext(message, amount=quantities.rate(rate, currency, language)) for rate, message in rates if rate
     )
     if text and row.utilisation_basis_points != BASIS_POINTS:
-        share = quantity(percent_text(row.utilisation_basis_points), language)
+        share = quantities.percent(row.utilisation_basis_points / 100, language)
         text = language.gettext("({rates}), divided by {share}", rates=text, share=share)
     if row.minimum:
         least = amount(row.minimum, currency, language)

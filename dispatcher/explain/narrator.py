@@ -8,13 +8,16 @@ from typing import Any
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from dispatcher.core.formatting import choice_text, duration_text, exact_km_text
+from dispatcher.core.formatting import choice_text, duration_text
+from dispatcher.core.messages import contained, copied
+from dispatcher.core.reasons import Value
 from dispatcher.core.times import micros, span
-from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.languages import ENGLISH, N_, Language
-from dispatcher.languages.quantities import amount, moment, quantity
+from dispatcher.languages.quantities import amount, exact_km, moment
+from dispatcher.languages.reasons import write_sentence
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
 # The placeholders for people, each with its words for a known and for an unknown person.
@@ -96,20 +99,20 @@ class Narrator:
 
     def distance(self, metres: int) -> str:
         """Format a distance without rounding."""
-        return quantity(exact_km_text(metres), self.language)
+        return exact_km(metres, self.language)
 
     def choice(self, enum: Any, number: int) -> str:
         """Return the value of an enum that ``wording.quantities.extract`` lists."""
         return self.language.gettext(choice_text(enum, number))
 
-    def logged(self, text: str) -> str:
-        """Translate a text that the market has written on the log. Never pass a text that a person wrote."""
-        return reworded(text, self.language)
-
-    def violations(self, texts: Iterable[str]) -> str:
-        """List the constraints that a plan breaks. The log has the id of a job and a colon before each."""
-        parts = (text.partition(": ") for text in texts)  # ids hold no spaces
-        return "; ".join(self.job(job) + colon + self.logged(text) for job, colon, text in parts)
+    def violations(self, about: transparency_pb.Intervention) -> str:
+        """List the constraints that the plan of an intervention breaks, each after its job."""
+        shown = copied(about)
+        for value in contained(shown, Value):
+            if value.job_id:
+                value.name = self.job(value.job_id)
+        write_sentence(shown, self.language)
+        return "; ".join(shown.accepted_violations)
 
 
 def capitalised(sentence: str) -> str:

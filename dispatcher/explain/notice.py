@@ -14,8 +14,8 @@ from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import SECOND, span
 from dispatcher.explain.guarantees import guarantees
-from dispatcher.languages import ENGLISH, N_, Language
-from dispatcher.languages.quantities import amount, quantity
+from dispatcher.languages import ENGLISH, N_, Language, quantities
+from dispatcher.languages.quantities import amount
 from dispatcher.policy.defaults import DAY_S
 from gig.v1 import policy_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
@@ -146,7 +146,7 @@ def offer_sentences(policy: pb.Policy, language: Language = ENGLISH) -> list[str
     )
     longer = language.gettext(
         "Each time the wait becomes {growth} times as long, at least {least} and at most {most}.",
-        growth=quantity(f"{offers.backoff.growth:g}", language),
+        growth=quantities.number(offers.backoff.growth, language),
         least=_time(max(offers.backoff.least, offers.reoffer_after, key=span), language),
         most=_time(max(offers.backoff.most, offers.reoffer_after, key=span), language),
     )
@@ -220,9 +220,9 @@ def _standing_rule(rule: pb.StandingRule, language: Language) -> str:
     count = max(rule.min_count, 1)
     condition = language.gettext(
         _CONDITIONS[rule.cause],
-        limit=quantity(f"{rule.threshold:g}", language),
-        share=quantity(f"{rule.threshold * 100:g} %", language),
-        reports=quantity(f"{max(rule.threshold, count):g}", language),  # min_count also counts the reports
+        limit=quantities.number(rule.threshold, language),
+        share=quantities.percent(rule.threshold * 100, language),
+        reports=quantities.number(max(rule.threshold, count), language),  # min_count also counts the reports
         count=language.number(count),
     )
     if rule.level == pb.STANDING_LEVEL_WATCH:

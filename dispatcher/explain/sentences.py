@@ -8,11 +8,11 @@ from __future__ import annotations
 from datetime import tzinfo
 
 from dispatcher.core.complete import complete, numbers_of
-from dispatcher.core.formatting import choice_text, duration_text, exact_km_text, moment_text
+from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.times import micros, span
-from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.languages import ENGLISH, N_, Language, quantities
-from dispatcher.languages.quantities import amount, level_name, line_name, moment, quantity
+from dispatcher.languages.quantities import amount, level_name, line_name, moment
+from dispatcher.languages.reasons import sentence, sentence_of
 from dispatcher.market.job_model.stops import FIRST, LAST, number_of
 from dispatcher.market.reviews.standing import rule_sentence
 from dispatcher.market.state.couriers import name_of
@@ -152,8 +152,8 @@ def reservation_ended(body: events_pb.ReservationEnded, language: Language = ENG
     cause = language.gettext(RESERVATION_ENDS[body.cause])
     if body.HasField("late_by"):
         cause = language.gettext("{cause} by {duration}", cause=cause, duration=duration_text(span(body.late_by)))
-    sentence = language.gettext("Job {job} goes to other couriers, because {cause}.", job=body.job_id, cause=cause)
-    return joined(sentence, language.gettext(NO_CONSEQUENCE))
+    start = language.gettext("Job {job} goes to other couriers, because {cause}.", job=body.job_id, cause=cause)
+    return joined(start, language.gettext(NO_CONSEQUENCE))
 
 
 def not_offered(alternative: offer_pb.Alternative, reason: offer_pb.OfferReason, language: Language = ENGLISH) -> str:
@@ -173,7 +173,7 @@ def not_offered(alternative: offer_pb.Alternative, reason: offer_pb.OfferReason,
 def cost_comparison(chosen_cost: int, own_cost: int, language: Language = ENGLISH) -> str:
     """Return a phrase that compares the chosen courier's cost with the reader's own. Costs are in milliseconds."""
     digits = 0 if round(chosen_cost / 1000) != round(own_cost / 1000) else 1
-    chosen, own = (quantity(f"{cost / 1000:.{digits}f} s", language) for cost in (chosen_cost, own_cost))
+    chosen, own = (quantities.number(cost / 1000, language, f".{digits}f") + " s" for cost in (chosen_cost, own_cost))
     return language.gettext("{chosen} against your {own}, pickup time plus adjustments", chosen=chosen, own=own)
 
 
@@ -206,9 +206,8 @@ def estimated_trip(source: job_pb.TripSource, language: Language = ENGLISH) -> s
 
 
 def _line(line: types_pb.PriceLine, currency: str, language: Language) -> str:
-    name = line_name(line.kind)
-    text = f"{quantities.amount(line.minor_units, currency, language)} {language.gettext(name)}"
-    return text if line.rule == name else f"{text} ({reworded(line.rule, language)})"
+    text = f"{quantities.amount(line.minor_units, currency, language)} {language.gettext(line_name(line.kind))}"
+    return text if line.kind == types_pb.PRICE_LINE_KIND_BASE else f"{text} ({sentence_of(line, language)})"
 
 
 def surge(applied: job_pb.JobSurge, fare: types_pb.Price, language: Language = ENGLISH) -> str:
@@ -219,8 +218,8 @@ def surge(applied: job_pb.JobSurge, fare: types_pb.Price, language: Language = E
     else:
         message = N_("Surge takes {amount} off your fare (multiplier {multiplier}).")
     amount = quantities.amount(abs(added), fare.total.currency_code, language)
-    origin = reworded(applied.rule, language)
-    if applied.rule == "demand":
+    origin = sentence_of(applied, language)
+    if applied.why.code == types_pb.REASON_CODE_DEMAND:
         origin = language.gettext("demand and supply around the pickup")
     change = language.gettext(message, amount=amount, multiplier=f"{applied.multiplier_percent} %")
     return joined(change, _reason(f"{origin}.", language))
@@ -267,7 +266,7 @@ def nudge(record: courier_pb.Nudge) -> str:
 def surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
     """Explain to a courier how much surge adds to the pay."""
     line = next(line for line in pay.lines if line.kind == types_pb.PRICE_LINE_KIND_SURGE)
-    amount, rule = quantities.amount(line.minor_units, pay.total.currency_code, language), reworded(line.rule, language)
+    amount, rule = quantities.amount(line.minor_units, pay.total.currency_code, language), sentence_of(line, language)
     return language.gettext("Surge adds {amount} to your pay: {rule}.", amount=amount, rule=rule)
 
 
@@ -288,7 +287,7 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     )
     if about.kind == pb.INTERVENTION_KIND_ADJUST_PAY and about.job_ids:
         did = language.gettext("An operator adjusted your pay for job {job}.", job=about.job_ids[0])
-    violations = "; ".join(about.accepted_violations)
+    violations = "; ".join([*about.accepted_violations, *(sentence(why, language) for why in about.why)])
     return joined(
         did,
         _payment_sentence(body, amount, language) if amount else "",
@@ -345,7 +344,7 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
     is_pay_held = is_courier and any(leg.held for leg in own)
     lines = "; ".join(
-        f"{reworded(leg.rule, language)}: "
+        f"{sentence_of(leg, language)}: "
         f"{quantities.amount(leg.minor_units if is_courier else -leg.minor_units, currency, language)}"
         for leg in own
     )
@@ -365,7 +364,7 @@ def expense(body: events_pb.ExpenseAdded, amount: int, language: Language = ENGL
 
 
 def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed, language: Language) -> str:
-    party, reason = language.gettext(choice_text(job_pb.Fault, body.fault)), reworded(body.fault_reason, language)
+    party, reason = language.gettext(choice_text(job_pb.Fault, body.fault)), sentence_of(body, language)
     return language.gettext("At fault: {party} ({reason}).", party=party, reason=reason)
 
 
@@ -401,12 +400,12 @@ def rating(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
 def why_excluded(record: rating_pb.Rating, language: Language) -> str:
     """Say why a rating does not count."""
     by_human = record.cause == policy_pb.EXCLUSION_CAUSE_REVIEW
-    reason = (_quotation if by_human else reworded)(record.excluded_because, language)
+    reason = _quotation(record.excluded_because, language) if by_human else sentence_of(record, language)
     return language.gettext("It does not count: {reason}.", reason=reason)
 
 
 def _stars(stars: float, language: Language) -> str:
-    return quantity(f"{stars:.2f}", language)
+    return quantities.number(stars, language, ".2f")
 
 
 def _score_change(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
@@ -442,7 +441,7 @@ def standing(change: rating_pb.StandingChange | None, language: Language = ENGLI
         message = N_("Decided by {person}, who wrote: {reason}")
         reason = _quotation(change.reason, language)
         return joined(start, language.gettext(message, person=change.decided_by, reason=reason))
-    return joined(start, _reason(f"{reworded(change.reason, language)}.", language))
+    return joined(start, _reason(f"{sentence_of(change, language)}.", language))
 
 
 def contest_reply(review: pb.Review, language: Language = ENGLISH) -> str:
@@ -488,7 +487,7 @@ def pickup(change: job_pb.JobChange, language: Language) -> str:
     """Describe the pickup's new place and new time, if they change. Each sentence begins with a space."""
     text = ""
     if change.pickup_moved_metres:
-        distance = quantity(exact_km_text(change.pickup_moved_metres), language)
+        distance = quantities.exact_km(change.pickup_moved_metres, language)
         text += " " + language.gettext("The pickup moves by {distance}.", distance=distance)
     if change.after.pickup_after != change.before.pickup_after:
         time = moment(micros(change.after.pickup_after), language)
@@ -497,7 +496,7 @@ def pickup(change: job_pb.JobChange, language: Language) -> str:
 
 
 def _trip(terms: job_pb.JobTerms, language: Language) -> str:
-    distance = quantity(exact_km_text(terms.trip_distance_metres), language)
+    distance = quantities.exact_km(terms.trip_distance_metres, language)
     duration = duration_text(span(terms.trip_duration))
     return language.gettext("{distance} in {duration}", distance=distance, duration=duration)
 

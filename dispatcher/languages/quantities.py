@@ -5,7 +5,6 @@ A quantity keeps exactly the digits that it has in English.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from decimal import Decimal
 from functools import lru_cache
@@ -20,25 +19,56 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.filters.registry import FILTERS
 
-_CURRENCIES = {symbol: code for code, symbol in money.SYMBOLS.items()}
-_SYMBOL = "|".join([*map(re.escape, _CURRENCIES), "[A-Z]{3}"])
-_DIGITS = r"\d+(?:,\d{3})*(?:\.\d+)?"
-_NUMBER = re.compile(rf"(-?)({_SYMBOL})?({_DIGITS})( ?%)?")
-# Matches what core.money and core.formatting write: "-$1,240.50", "4.72 km", "4 min 10 s", "12.5 %".
-QUANTITY = rf"-?(?:{_SYMBOL})?{_DIGITS}(?: (?:%|km|h|min|s|\d+))*"
+# A format that drops only the trailing zeros of a number with up to three decimal places.
+ALL_DIGITS = ".15g"
 
 
 # --- Quantities
 
 
-def quantity(english: str, language: Language) -> str:
-    """Return a quantity in a language: "€1,240.50" becomes "1.240,50 €". Symbols of units are international."""
-    return english if language == ENGLISH else _converted(english, language)
+def number(value: float, language: Language, form: str = "g") -> str:
+    """Format a number with the digits that the format ``form`` gives it: "4.72", "4,72"."""
+    if language.code == ENGLISH.code:
+        return format(value, form)
+    digits = Decimal(format(value, form))
+    return language.number(digits, _places(digits))
+
+
+def percent(value: float, language: Language) -> str:
+    """Format a number of percent: "12.5 %", "12,5 %"."""
+    if language.code == ENGLISH.code:
+        return f"{value:g} %"
+    digits = Decimal(f"{value:g}")
+    return language.percent(digits / 100, _places(digits))
 
 
 def amount(minor_units: int, currency_code: str, language: Language) -> str:
-    """Format an amount of money."""
-    return quantity(money.text(minor_units, currency_code), language)
+    """Format an amount of money: "€1,240.50", "1.240,50 €"."""
+    return rate(1000 * minor_units, currency_code, language)
+
+
+@lru_cache(maxsize=4096)  # rates repeat in each pay line
+def rate(thousandths: int, currency_code: str, language: Language) -> str:
+    """Format thousandths of a minor unit, with the digits of the currency and no more than needed: "$0.583"."""
+    if language.code == ENGLISH.code:
+        return money.rate(thousandths, currency_code)
+    units = Decimal(thousandths) / 1000 / money.minor_units_in(currency_code)
+    return language.money(units, currency_code, max(_places(units.normalize()), money.digits_of(currency_code)))
+
+
+def exact_km(metres: int, language: Language) -> str:
+    """Format whole metres without rounding: "4.72 km". Symbols of units are international."""
+    return f"{number(metres / 1000, language, ALL_DIGITS)} km"
+
+
+def distance(metres: float, language: Language) -> str:
+    """Format metres, rounded: "300 m", "4.7 km"."""
+    return f"{number(metres / 1000, language, '.1f')} km" if metres >= 1000 else f"{metres:.0f} m"
+
+
+def _places(digits: Decimal) -> int:
+    """Return the number of decimal places."""
+    return len(f"{digits:f}".partition(".")[2])
 
 
 def moment(time_us: int, language: Language) -> str:
@@ -47,18 +77,6 @@ def moment(time_us: int, language: Language) -> str:
     if language == ENGLISH:
         return moment_text(time_us, language.time_zone)
     return moment_text(time_us, language.time_zone, lambda local: f"{language.moment(local)}:{local:%S}")
-
-
-@lru_cache(maxsize=4096)  # rates repeat in each pay line
-def _converted(english: str, language: Language) -> str:
-    def convert(found: re.Match[str]) -> str:
-        sign, symbol, digits, percent = found.groups()
-        value, places = Decimal(sign + digits.replace(",", "")), len(digits.partition(".")[2])
-        if symbol:
-            return language.money(value, _CURRENCIES.get(symbol, symbol), places)
-        return language.percent(value / 100, places) if percent else language.number(value, places)
-
-    return _NUMBER.sub(convert, english)
 
 
 # --- Values of enums
@@ -87,7 +105,7 @@ def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str 
     """Yield the values of enums, the filters and the roles, for ``make messages``, as an extractor of Babel does."""
     words = [line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
     words += [level_name(level) for level in policy_pb.StandingLevel.values() if level]
-    words += [choice_text(enum, number) for enum in _ENUMS for number in enum.values() if number]
+    words += [choice_text(enum, value) for enum in _ENUMS for value in enum.values() if value]
     words += [kind.why_job_waits for kind in FILTERS.values()]
     yield from ((0, None, word, []) for word in words)
     yield from ((0, "pgettext", ("role", role), []) for role in _ROLES)

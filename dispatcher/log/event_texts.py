@@ -8,6 +8,7 @@ from google.protobuf import json_format
 
 from dispatcher.core.events import EVENT_KINDS, jobs_of, subject_id_of
 from dispatcher.core.times import with_valid_times
+from dispatcher.languages.reasons import with_sentences
 from dispatcher.log.privacy.pseudonyms import REMOVED, SECRETS
 from gig.v1 import events_pb2 as events_pb
 
@@ -36,8 +37,11 @@ def as_data(event: events_pb.Event) -> dict[str, Any]:
 
 
 def content_of(event: events_pb.Event) -> dict[str, Any]:
-    """Return the body of an event in the JSON mapping of Protocol Buffers, with the names of the contract."""
-    body = getattr(event, event.WhichOneof("body"))
+    """Return the body of an event in the JSON mapping of Protocol Buffers, with the names of the contract.
+
+    Reasons become English sentences.
+    """
+    body = with_sentences(getattr(event, event.WhichOneof("body")))
     try:
         content = json_format.MessageToDict(body, preserving_proto_field_name=True)
     except (ValueError, json_format.SerializeToJsonError):  # a time out of range has no JSON form

@@ -21,7 +21,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 @dataclass(frozen=True, slots=True)
 class PayLine:
-    """A line of a worker's statement."""
+    """A line of a worker's statement. ``why``: its serialized Reason. If that is empty, ``rule`` has a text."""
 
     sequence: int
     time: datetime
@@ -31,6 +31,7 @@ class PayLine:
     minor_units: int
     currency_code: str
     rule: str
+    why: bytes
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from dispatcher.core.formatting import duration_text
+from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import micros, span
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
 
@@ -18,10 +20,10 @@ class Finding:
     """Who is at fault, and why."""
 
     fault: job_pb.Fault
-    reason: str
+    why: Reason
 
 
-RESERVED = Finding(job_pb.FAULT_CLIENT, "a courier had reserved the job, and its pickup was near")
+RESERVED = Finding(job_pb.FAULT_CLIENT, reason(types_pb.REASON_CODE_RESERVED_PICKUP_NEAR))
 
 
 def grace_us(job: job_pb.Job, policy: policy_pb.JobPolicy) -> int:
@@ -37,17 +39,17 @@ def client_cancels(job: job_pb.Job, expected_us: int | None, policy: policy_pb.J
     """
     nobody = job_pb.FAULT_NOBODY
     if job.state not in HELD:
-        return Finding(nobody, "no courier had accepted the job yet")
+        return Finding(nobody, reason(types_pb.REASON_CODE_NOT_ACCEPTED_YET))
     since = now_us - micros(job.assign_time)
     grace = grace_us(job, policy)
     if since < grace:
-        return Finding(nobody, f"the client cancelled within {duration_text(grace)} of the acceptance")
+        return Finding(nobody, reason(types_pb.REASON_CODE_WITHIN_GRACE, Value(duration_us=grace)))
     late = _late_courier(job, expected_us, policy, now_us)
     if late is not None:
         return late
     if job.HasField("arrive_time"):
-        return Finding(job_pb.FAULT_CLIENT, "the courier was already at the pickup")
-    return Finding(job_pb.FAULT_CLIENT, f"the courier had been en route for {duration_text(since)}")
+        return Finding(job_pb.FAULT_CLIENT, reason(types_pb.REASON_CODE_AT_PICKUP))
+    return Finding(job_pb.FAULT_CLIENT, reason(types_pb.REASON_CODE_EN_ROUTE, Value(duration_us=since)))
 
 
 def client_does_not_come(job: job_pb.Job, waited_us: int, policy: policy_pb.JobPolicy, now_us: int) -> Finding:
@@ -55,8 +57,7 @@ def client_does_not_come(job: job_pb.Job, waited_us: int, policy: policy_pb.JobP
     late = _late_courier(job, None, policy, now_us)
     if late is not None:
         return late
-    text = f"the courier waited {duration_text(waited_us)} at the pickup, and the client did not come"
-    return Finding(job_pb.FAULT_CLIENT, text)
+    return Finding(job_pb.FAULT_CLIENT, reason(types_pb.REASON_CODE_NO_SHOW, Value(duration_us=waited_us)))
 
 
 def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int) -> Finding | None:
@@ -76,8 +77,7 @@ def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.Jo
     late_us = (micros(job.arrive_time) if has_arrived else now_us) - expected_us
     if late_us <= span(policy.late_tolerance):
         return None
-    text = f"the courier was {duration_text(late_us)} later than announced to the client"
-    return Finding(job_pb.FAULT_PLATFORM, text)
+    return Finding(job_pb.FAULT_PLATFORM, reason(types_pb.REASON_CODE_COURIER_LATE, Value(duration_us=late_us)))
 
 
 def consequence(

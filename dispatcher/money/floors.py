@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from datetime import tzinfo
 from fractions import Fraction
 
-from dispatcher.core import money
-from dispatcher.core.formatting import exact_duration_text, miles_text, percent_text
+from dispatcher.core.reasons import Value, money_value, nested, reason
 from dispatcher.core.time_zones import period_around
 from dispatcher.core.times import SECOND, WEEK_US, span
 from dispatcher.money.tariffs import BASIS_POINTS, capped, rounded
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 METRES_PER_MILE = Fraction(1_609_344, 1000)
 
@@ -48,8 +48,8 @@ def online_hour(per_online_hour: int, online_us: int, earned: int, currency: str
     ``per_online_hour``, ``earned``: minor units.
     """
     seconds = online_us // SECOND
-    rule = f"hourly guarantee: {money.text(per_online_hour, currency)}/h × {exact_duration_text(seconds)} online"
-    return _line(online_due(per_online_hour, seconds), earned, rule, currency)
+    why = reason(types_pb.REASON_CODE_HOURLY_FLOOR, money_value(per_online_hour, currency), Value(seconds=seconds))
+    return _line(online_due(per_online_hour, seconds), earned, why, currency)
 
 
 def engaged(
@@ -57,25 +57,31 @@ def engaged(
 ) -> types_pb.PriceLine | None:
     """Return the line that raises a pay period to its floor, or None if more was earned."""
     seconds, miles = engaged_us // SECOND, metres / METRES_PER_MILE
-    rule = (
-        f"guarantee for engaged time: {percent_text(floor.share_basis_points)} × {money.text(floor.per_hour, currency)}"
-        f"/h × {exact_duration_text(seconds)} + {money.rate(floor.per_mile_thousandths, currency)}/mile"
-        f" × {miles_text(float(miles))}"
+    why = reason(
+        types_pb.REASON_CODE_ENGAGED_FLOOR,
+        Value(basis_points=floor.share_basis_points),
+        money_value(floor.per_hour, currency),
+        Value(seconds=seconds),
+        Value(thousandths=floor.per_mile_thousandths, currency_code=currency),
+        Value(miles=float(miles)),
     )
-    return _line(engaged_due(floor, seconds, metres), earned, rule, currency)
+    return _line(engaged_due(floor, seconds, metres), earned, why, currency)
 
 
 def job(floor: policy_pb.JobFloor, metres: int, trip_us: int, earned: int, currency: str) -> types_pb.PriceLine | None:
     """Return the line that raises the pay of a job to its floor, or None if the pay is higher."""
     seconds, miles = trip_us // SECOND, metres / METRES_PER_MILE
-    rule = (
-        f"trip guarantee: ({money.rate(floor.per_mile_thousandths, currency)}/mile × {miles_text(float(miles))}"
-        f" + {money.rate(floor.per_minute_thousandths, currency)}/min × {exact_duration_text(seconds)})"
-        f" / {percent_text(floor.utilisation_basis_points)} utilisation"
+    why = reason(
+        types_pb.REASON_CODE_JOB_FLOOR,
+        Value(thousandths=floor.per_mile_thousandths, currency_code=currency),
+        Value(miles=float(miles)),
+        Value(thousandths=floor.per_minute_thousandths, currency_code=currency),
+        Value(seconds=seconds),
+        Value(basis_points=floor.utilisation_basis_points),
     )
     if floor.minimum:
-        rule += f", at least {money.text(floor.minimum, currency)}"
-    return _line(job_due(floor, seconds, metres), earned, rule, currency)
+        why = reason(types_pb.REASON_CODE_AT_LEAST, nested(why), money_value(floor.minimum, currency))
+    return _line(job_due(floor, seconds, metres), earned, why, currency)
 
 
 def highest(top_ups: Iterable[types_pb.PriceLine | None]) -> types_pb.PriceLine | None:
@@ -88,11 +94,16 @@ def pay_period(floor: policy_pb.EngagedFloor, at_us: int, zone: tzinfo) -> tuple
     return period_around(at_us, max(span(floor.period), 0) or WEEK_US, zone)
 
 
-def _line(guaranteed: int, earned: int, rule: str, currency: str) -> types_pb.PriceLine | None:
+def less_earned(why: Reason, earned: int, currency: str) -> Reason:
+    """Return the reason of a top-up: that of the guaranteed amount, less what was earned."""
+    return reason(types_pb.REASON_CODE_LESS_EARNED, nested(why), money_value(earned, currency))
+
+
+def _line(guaranteed: int, earned: int, why: Reason, currency: str) -> types_pb.PriceLine | None:
     if guaranteed <= earned:
         return None
-    amount, rule = capped(guaranteed - earned, f"{rule} − {money.text(earned, currency)} earned", currency)
-    return types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_TOP_UP, minor_units=amount, rule=rule)
+    amount, why = capped(guaranteed - earned, less_earned(why, earned, currency), currency)
+    return types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_TOP_UP, minor_units=amount, why=why)
 
 
 def _nearest(amount: Fraction) -> int:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from dispatcher.core import money
-from dispatcher.core.formatting import choice_text, percent_text
+from dispatcher.core.formatting import choice_text
+from dispatcher.core.reasons import Value, Why, money_value, nested, reason, why_of, with_why
 from dispatcher.money.prices import surge_of
 from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 BASE = types_pb.PRICE_LINE_KIND_BASE
 TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
@@ -40,14 +41,11 @@ def fill_completion(
     tax = tax_inside(fare, tax_basis_points)
     postings.currency_code = job.fare.total.currency_code
     top_ups = [] if top_up is None else [top_up]
-    legs = [(CLIENT, job.client_id, -fare, BASE, "")]
-    legs += [(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in (*job.pay.lines, *top_ups)]
-    legs += [(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX, ""), (PLATFORM, "", fare - tax - pay, BASE, "")]
+    legs = [_leg(CLIENT, job.client_id, -fare, BASE), *_pay_legs([*job.pay.lines, *top_ups], courier_id)]
+    legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
     if top_up is not None:
-        legs.append((PLATFORM, "", -top_up.minor_units, top_up.kind, ""))
-    for account, holder_id, amount, kind, rule in legs:
-        if amount:
-            postings.legs.add(account=account, holder_id=holder_id, minor_units=amount, line=kind, rule=rule)
+        legs.append(_leg(PLATFORM, "", -top_up.minor_units, top_up.kind))
+    postings.legs.extend([leg for leg in legs if leg.minor_units])
 
 
 def failure_after_pickup(
@@ -59,7 +57,7 @@ def failure_after_pickup(
     """
     fare = sum(line.minor_units for line in charged)
     tax = tax_inside(fare, tax_basis_points)
-    legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, line.rule) for line in charged]
+    legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, why_of(line)) for line in charged]
     pay = job.pay.total.minor_units
     legs += _pay_legs(job.pay.lines, job.courier_id)
     legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
@@ -78,7 +76,8 @@ def held(review: transparency_pb.Review, client_id: str, currency: str, tax_basi
     postings = released(review, client_id, currency, tax_basis_points)
     for leg in postings.legs:
         leg.minor_units = -leg.minor_units
-        leg.rule = "held for a review" if leg.holder_id else ""
+        if leg.holder_id:
+            leg.why.code = types_pb.REASON_CODE_HELD
     return postings
 
 
@@ -86,9 +85,9 @@ def released(review: transparency_pb.Review, client_id: str, currency: str, tax_
     """Return the postings that release the money of a review. The platform bears what the client does not pay."""
     untaxed = (EXPENSE, types_pb.PRICE_LINE_KIND_CANCELLATION)
     fare = sum(line.minor_units for line in review.held_charges if line.kind not in untaxed)
-    rule = "released after a review"
-    legs = [_leg(CLIENT, client_id, -line.minor_units, line.kind, rule) for line in review.held_charges]
-    legs += [_leg(COURIER, review.subject_id, line.minor_units, line.kind, rule) for line in review.held_pay]
+    why = reason(types_pb.REASON_CODE_RELEASED)
+    legs = [_leg(CLIENT, client_id, -line.minor_units, line.kind, why) for line in review.held_charges]
+    legs += [_leg(COURIER, review.subject_id, line.minor_units, line.kind, why) for line in review.held_pay]
     legs.append(_leg(TAX, "", tax_inside(fare, tax_basis_points), types_pb.PRICE_LINE_KIND_TAX))
     legs.append(_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
     for leg in legs:
@@ -100,13 +99,17 @@ def lines_of(postings: types_pb.Postings, account: types_pb.Account) -> list[typ
     """Return what the client pays by the postings, or what another account gets, as lines."""
     sign = -1 if account == CLIENT else 1
     legs = (leg for leg in postings.legs if leg.account == account)
-    return [types_pb.PriceLine(kind=leg.line, minor_units=sign * leg.minor_units, rule=leg.rule) for leg in legs]
+    return [
+        with_why(types_pb.PriceLine(kind=leg.line, minor_units=sign * leg.minor_units), why_of(leg)) for leg in legs
+    ]
 
 
 def expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine]:
     """Return a line for each expense."""
     return [
-        types_pb.PriceLine(kind=EXPENSE, minor_units=one.minor_units, rule=choice_text(job_pb.ExpenseKind, one.kind))
+        types_pb.PriceLine(
+            kind=EXPENSE, minor_units=one.minor_units, why=reason(types_pb.REASON_CODE_EXPENSE, _word(one.kind))
+        )
         for one in expenses
     ]
 
@@ -128,15 +131,15 @@ def lost_contact(
     fare = part(job.fare.total.minor_units, fare_basis_points)
     tax = tax_inside(fare, tax_basis_points)
     paid_basis_points, currency = part(BASIS_POINTS, pay_basis_points), job.pay.total.currency_code
-    whole, share = paid_basis_points == BASIS_POINTS, percent_text(paid_basis_points)
+
+    def why(line: types_pb.PriceLine) -> Why:
+        if paid_basis_points == BASIS_POINTS:
+            return why_of(line)
+        share, whole = Value(basis_points=paid_basis_points), money_value(line.minor_units, currency)
+        return reason(types_pb.REASON_CODE_SHARE_OF_LINE, share, whole, nested(why_of(line)))
+
     paid = [
-        _leg(
-            COURIER,
-            job.courier_id,
-            part(line.minor_units, pay_basis_points),
-            line.kind,
-            line.rule if whole else f"{share} of {money.text(line.minor_units, currency)} ({line.rule})",
-        )
+        _leg(COURIER, job.courier_id, part(line.minor_units, pay_basis_points), line.kind, why(line))
         for line in job.pay.lines
     ]
     legs = [
@@ -156,12 +159,12 @@ def cancellation(job: job_pb.Job, courier_id: str, row: policy_pb.CancellationRo
     share = rounded(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS) if courier_id else 0
     compensation = row.compensation_minor_units if courier_id else 0
     currency = job.fare.total.currency_code
-    fee = money.text(row.fee_minor_units, currency)
-    shared = f"{percent_text(row.courier_share_basis_points)} of the client's cancellation fee of {fee}"
+    fee = money_value(row.fee_minor_units, currency)
+    shared = reason(types_pb.REASON_CODE_SHARE_OF_FEE, Value(basis_points=row.courier_share_basis_points), fee)
     legs = [
         _leg(CLIENT, job.client_id, -row.fee_minor_units, line),
         _leg(COURIER, courier_id, share, line, shared),
-        _leg(COURIER, courier_id, compensation, line, "compensation from the platform"),
+        _leg(COURIER, courier_id, compensation, line, reason(types_pb.REASON_CODE_PLATFORM_COMPENSATION)),
         _leg(PLATFORM, "", row.fee_minor_units - share - compensation, line),
     ]
     postings = _postings(currency, legs)
@@ -172,18 +175,22 @@ def tip(job: job_pb.Job, amount: int) -> types_pb.Postings:
     """Return the postings of a tip: the courier gets all of it."""
     legs = [
         _leg(CLIENT, job.client_id, -amount, TIP),
-        _leg(COURIER, job.courier_id, amount, TIP, "tip from the client"),
+        _leg(COURIER, job.courier_id, amount, TIP, reason(types_pb.REASON_CODE_TIP)),
     ]
     return _postings(job.fare.total.currency_code, legs)
 
 
-def expense(job: job_pb.Job, amount: int, name: str) -> types_pb.Postings:
-    """Return the postings of an expense: the client refunds all of it to the courier. ``name``: what it was for."""
+def expense(job: job_pb.Job, amount: int, kind: job_pb.ExpenseKind) -> types_pb.Postings:
+    """Return the postings of an expense: the client refunds all of it to the courier."""
     legs = [
         _leg(CLIENT, job.client_id, -amount, EXPENSE),
-        _leg(COURIER, job.courier_id, amount, EXPENSE, f"{name}, refunded by the client"),
+        _leg(COURIER, job.courier_id, amount, EXPENSE, reason(types_pb.REASON_CODE_EXPENSE_REFUNDED, _word(kind))),
     ]
     return _postings(job.fare.total.currency_code, legs)
+
+
+def _word(kind: job_pb.ExpenseKind) -> Value:
+    return Value(word=choice_text(job_pb.ExpenseKind, kind))
 
 
 def top_up(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> types_pb.Postings | None:
@@ -191,15 +198,15 @@ def top_up(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> t
     return None if line is None else _from_platform(COURIER, courier_id, currency, line)
 
 
-def adjustment(courier_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
+def adjustment(courier_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
     """Return the postings that compensate a courier, or None for 0."""
-    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, rule=rule)
+    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, why=why)
     return _from_platform(COURIER, courier_id, currency, line) if amount else None
 
 
-def refund(client_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
+def refund(client_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
     """Return the postings that compensate a client, or None for 0."""
-    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, rule=rule)
+    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, why=why)
     return _from_platform(CLIENT, client_id, currency, line) if amount else None
 
 
@@ -230,9 +237,9 @@ def _refunded_tax(job: job_pb.Job, refunded: int) -> int:
     return rounded(job.money.tax_minor_units * min(refunded, fare), fare) if fare else 0
 
 
-def review_pay(reviewer_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
+def review_pay(reviewer_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
     """Return the postings of a reviewer's pay for one review, or None for 0."""
-    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_PIECE, minor_units=amount, rule=rule)
+    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_PIECE, minor_units=amount, why=why)
     return _from_platform(REVIEWER, reviewer_id, currency, line) if amount else None
 
 
@@ -241,7 +248,7 @@ def _from_platform(
 ) -> types_pb.Postings:
     """Return the postings of an amount that the platform pays to one account."""
     legs = [
-        _leg(account, holder_id, line.minor_units, line.kind, line.rule),
+        _leg(account, holder_id, line.minor_units, line.kind, why_of(line)),
         _leg(PLATFORM, "", -line.minor_units, line.kind),
     ]
     return _postings(currency, legs)
@@ -309,7 +316,7 @@ def balance(postings: types_pb.Postings) -> int:
 
 
 def _pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:
-    return [_leg(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in lines]
+    return [_leg(COURIER, courier_id, line.minor_units, line.kind, why_of(line)) for line in lines]
 
 
 def _postings(currency: str, legs: Iterable[types_pb.Posting]) -> types_pb.Postings:
@@ -317,6 +324,7 @@ def _postings(currency: str, legs: Iterable[types_pb.Posting]) -> types_pb.Posti
 
 
 def _leg(
-    account: types_pb.Account, holder: str, amount: int, line: types_pb.PriceLineKind, rule: str = ""
+    account: types_pb.Account, holder: str, amount: int, line: types_pb.PriceLineKind, why: Why | None = None
 ) -> types_pb.Posting:
-    return types_pb.Posting(account=account, holder_id=holder, minor_units=amount, line=line, rule=rule)
+    leg = types_pb.Posting(account=account, holder_id=holder, minor_units=amount, line=line)
+    return leg if why is None else with_why(leg, why)

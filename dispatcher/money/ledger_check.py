@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, paid_for
 from dispatcher.core.messages import name_or_number
+from dispatcher.core.reasons import why_of
 from dispatcher.money.accounts import SETTLEMENT, WRITE_OFF, OpenAccounts, post
 from dispatcher.money.ledger import WORKERS, balance
 from gig.v1 import events_pb2 as events_pb
@@ -145,7 +146,7 @@ class LedgerCheck:
             if leg.account in WORKERS:
                 self.workers[leg.holder_id] += leg.minor_units
                 self.lines[name_or_number(types_pb.PriceLineKind, leg.line)] += leg.minor_units
-                if not leg.rule:
+                if not why_of(leg):
                     yield f"the posting of {leg.minor_units} to {account} {leg.holder_id} does not show its arithmetic"
 
     def _check_job(self, name: str, body: object) -> Iterator[str]:

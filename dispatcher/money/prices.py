@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from statistics import median_low
 from typing import NamedTuple, Protocol
 
-from dispatcher.core import money
-from dispatcher.core.formatting import exact_duration_text, exact_km_text, percent_text, plural
 from dispatcher.core.messages import copied
+from dispatcher.core.reasons import Value, Why, money_value, nested, reason, why_of, with_why
 from dispatcher.core.times import SECOND, span
 from dispatcher.money.surge import NO_SURGE_PERCENT
 from dispatcher.money.tariffs import BASIS_POINTS, Rates, add_line, capped, price, rounded, saturated
@@ -21,19 +21,20 @@ from gig.v1 import types_pb2 as types_pb
 SURGE = types_pb.PRICE_LINE_KIND_SURGE
 WAITING = types_pb.PRICE_LINE_KIND_WAITING
 PLUGIN = types_pb.PRICE_LINE_KIND_PLUGIN
+DEMAND = reason(types_pb.REASON_CODE_DEMAND)
 
 
 @dataclass(frozen=True, slots=True)
 class Surge:
     """The surge multiplier at the place and time at which a job is priced.
 
-    ``rule``: "demand", or the name of another cause. ``sequence``: the sequence of the surge tick, or 0.
+    ``why``: the cause of the multiplier. ``sequence``: the sequence of the surge tick, or 0.
     ``demand``, ``supply``: jobs and couriers of the cell at that tick.
     """
 
     percent: int
     cell: str = ""
-    rule: str = "demand"
+    why: Why = field(default_factory=lambda: DEMAND)
     sequence: int = 0
     demand: float = 0.0
     supply: float = 0.0
@@ -56,24 +57,25 @@ def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy
     basis = policy.surge.additive_minor_units if additive else job.fare.total.minor_units
     change = surge.percent - NO_SURGE_PERCENT
     amount = rounded(basis * abs(change), 100) * (1 if change > 0 else -1)
-    basis_text = money.text(basis, currency) if additive else f"the {money.text(basis, currency)} fare"
-    rule = f"{change} % of {basis_text}"
+    code = types_pb.REASON_CODE_ADDITIVE_SURGE if additive else types_pb.REASON_CODE_MULTIPLICATIVE_SURGE
+    why = reason(code, Value(basis_points=100 * change), money_value(basis, currency))
     largest_discount = min(fare.minimum - job.fare.total.minor_units, 0)
     if amount < largest_discount:
-        amount, rule = largest_discount, f"{rule}, down to the minimum of {money.text(fare.minimum, currency)}"
-    job.fare.total.minor_units += add_line(job.fare, SURGE, amount, rule)
+        amount = largest_discount
+        why = reason(types_pb.REASON_CODE_DOWN_TO_MINIMUM, nested(why), money_value(fare.minimum, currency))
+    job.fare.total.minor_units += add_line(job.fare, SURGE, amount, why)
     share = policy.surge.pass_through_basis_points if policy.HasField("surge") else BASIS_POINTS
     if amount > 0 and share:
         passed = rounded(amount * share, BASIS_POINTS)
-        rule = f"{percent_text(share)} of the {money.text(amount, currency)} that surge adds to the fare"
-        job.pay.total.minor_units += add_line(job.pay, SURGE, passed, rule)
+        why = reason(types_pb.REASON_CODE_SHARE_OF_SURGE, Value(basis_points=share), money_value(amount, currency))
+        job.pay.total.minor_units += add_line(job.pay, SURGE, passed, why)
     return max(job.fare.total.minor_units, job.pay.total.minor_units)
 
 
 def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> None:
     """Record the multiplier on the job, with its origin and the prices without it."""
-    applied = job.surge
-    applied.multiplier_percent, applied.cell, applied.rule = surge.percent, surge.cell, surge.rule
+    applied = with_why(job.surge, surge.why)
+    applied.multiplier_percent, applied.cell = surge.percent, surge.cell
     applied.sequence, applied.demand, applied.supply = surge.sequence, surge.demand, surge.supply
     applied.base_fare_minor_units, applied.base_pay_minor_units = job.fare.total.minor_units, job.pay.total.minor_units
     applied.mode = policy.surge.mode if policy.HasField("surge") else job_pb.SURGE_MODE_MULTIPLICATIVE
@@ -83,7 +85,7 @@ def applied_surge(priced: job_pb.Job | job_pb.JobTerms) -> Surge:
     """Return the surge by which a job was priced."""
     found = priced.surge
     percent = found.multiplier_percent if priced.HasField("surge") else NO_SURGE_PERCENT
-    return Surge(percent, found.cell, found.rule, found.sequence, found.demand, found.supply)
+    return Surge(percent, found.cell, why_of(found), found.sequence, found.demand, found.supply)
 
 
 def surge_of(priced: types_pb.Price) -> int:
@@ -106,11 +108,13 @@ def waiting(tariff: policy_pb.Tariff | None, currency: str, from_us: int, until_
     amount = rounded(tariff.waiting_per_minute * seconds, 60)
     if not amount:
         return None
-    free_s = span(tariff.waiting_free) // SECOND
-    after = f" after the first {exact_duration_text(free_s)}" if free_s else ""
-    rule = f"{exact_duration_text(seconds)} of waiting{after} × {money.text(tariff.waiting_per_minute, currency)}/min"
-    amount, rule = capped(amount, rule, currency)
-    return types_pb.PriceLine(kind=WAITING, minor_units=amount, rule=rule)
+    waited, rate = Value(seconds=seconds), money_value(tariff.waiting_per_minute, currency)
+    if free_s := span(tariff.waiting_free) // SECOND:
+        why = reason(types_pb.REASON_CODE_WAITING_AFTER_FREE_TIME, waited, Value(seconds=free_s), rate)
+    else:
+        why = reason(types_pb.REASON_CODE_WAITING, waited, rate)
+    amount, why = capped(amount, why, currency)
+    return types_pb.PriceLine(kind=WAITING, minor_units=amount, why=why)
 
 
 class Waiting(Protocol):
@@ -166,24 +170,23 @@ def prorated(priced: types_pb.Price, job: job_pb.Job, served: Served) -> list[ty
     currency, metres, seconds = job.fare.total.currency_code, job.trip_distance_metres, job.trip_duration.seconds
     stops = len(job.spec.stops)
     shares = {
-        DISTANCE: _Share(served.metres, metres, f"{exact_km_text(served.metres)} of {exact_km_text(metres)}"),
-        TIME: _Share(
-            served.seconds, seconds, f"{exact_duration_text(served.seconds)} of {exact_duration_text(seconds)}"
-        ),
-        STOPS: _Share(served.stops, stops, f"{served.stops} of {plural(stops, 'stop')}"),
+        DISTANCE: _Share(served.metres, metres, lambda number: Value(metres=number)),
+        TIME: _Share(served.seconds, seconds, lambda number: Value(seconds=number)),
+        STOPS: _Share(served.stops, stops, lambda number: Value(count=number)),
     }
     trip = [line for line in priced.lines if line.kind in _OF_TRIP]
     part = sum(_part(line, shares.get(line.kind), currency).minor_units for line in trip)
     whole = sum(line.minor_units for line in trip)
-    text = f"{money.text(part, currency)} of {money.text(whole, currency)}"
-    shares |= dict.fromkeys(_ON_TOP, _Share(part, whole, text))
+    shares |= dict.fromkeys(_ON_TOP, _Share(part, whole, lambda number: money_value(number, currency)))
     return [_part(line, shares.get(line.kind), currency) for line in priced.lines]
 
 
 class _Share(NamedTuple):
+    """A part of a whole. ``as_value``: gives either number its unit."""
+
     part: int
     whole: int
-    text: str
+    as_value: Callable[[int], Value]
 
 
 def _part(line: types_pb.PriceLine, share: _Share | None, currency: str) -> types_pb.PriceLine:
@@ -191,13 +194,16 @@ def _part(line: types_pb.PriceLine, share: _Share | None, currency: str) -> type
     if share is None or share.part >= share.whole:
         return line
     amount = rounded(abs(line.minor_units) * share.part, share.whole) * (-1 if line.minor_units < 0 else 1)
-    rule = f"{share.text} × {money.text(line.minor_units, currency)} ({line.rule})"
-    return types_pb.PriceLine(kind=line.kind, minor_units=amount, rule=rule)
+    code = types_pb.REASON_CODE_PART_OF_STOPS if line.kind == STOPS else types_pb.REASON_CODE_PART_OF_LINE
+    part, whole = share.as_value(share.part), share.as_value(share.whole)
+    why = reason(code, part, whole, money_value(line.minor_units, currency), nested(why_of(line)))
+    return types_pb.PriceLine(kind=line.kind, minor_units=amount, why=why)
 
 
 # --- Changes of a job
 
 MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
+FROM_EARLIER_PRICE = reason(types_pb.REASON_CODE_CARRIED_OVER)
 
 
 def changed_price(present: types_pb.Price, old: types_pb.Price, new: types_pb.Price) -> types_pb.Price:
@@ -210,7 +216,7 @@ def changed_price(present: types_pb.Price, old: types_pb.Price, new: types_pb.Pr
     kept = [line for line in present.lines if line.kind not in _OF_TRIP | _ON_TOP]
     agreed, by_tariff = present.total.minor_units - sum(line.minor_units for line in kept), new.total.minor_units
     total = median_low((agreed, agreed + by_tariff - old.total.minor_units, by_tariff))
-    carried = types_pb.PriceLine(kind=CARRIED_OVER, minor_units=total - by_tariff, rule="from the earlier price")
+    carried = types_pb.PriceLine(kind=CARRIED_OVER, minor_units=total - by_tariff, why=FROM_EARLIER_PRICE)
     changed = copied(new)
     for line in (carried, *kept):
         append_line(changed, line)
@@ -236,13 +242,16 @@ def add_detour(priced: types_pb.Price, rates: Rates, metres: int, seconds: int) 
     sign, currency = -1 if metres < 0 else 1, rates.currency
     metres, seconds = abs(metres), max(sign * seconds, 0)
     amount = rounded(rates.per_km * metres, 1000) + rounded(rates.per_minute * seconds, 60)
-    rule = (
-        f"{exact_km_text(metres)} × {money.text(rates.per_km, currency)}/km and {exact_duration_text(seconds)} × "
-        f"{money.text(rates.per_minute, currency)}/min {'less' if sign < 0 else 'more'} to the new pickup"
+    why = reason(
+        types_pb.REASON_CODE_SHORTER_DETOUR if sign < 0 else types_pb.REASON_CODE_LONGER_DETOUR,
+        Value(metres=metres),
+        money_value(rates.per_km, currency),
+        Value(seconds=seconds),
+        money_value(rates.per_minute, currency),
     )
-    if sign < 0 and amount > (earlier := detour_amount(priced)):
-        amount, rule = earlier, f"{rule}, at most {money.text(earlier, currency)}"
-    append_line(priced, types_pb.PriceLine(kind=MOVED_PICKUP, minor_units=sign * amount, rule=rule))
+    if sign < 0:
+        amount, why = capped(amount, why, currency, detour_amount(priced))
+    append_line(priced, types_pb.PriceLine(kind=MOVED_PICKUP, minor_units=sign * amount, why=why))
 
 
 def remove_detour(job: job_pb.Job) -> None:

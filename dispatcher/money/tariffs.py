@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from dispatcher.core import money
-from dispatcher.core.formatting import exact_duration_text, exact_km_text, plural
+from dispatcher.core.reasons import Value, money_value, nested, reason
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 # --- Integer arithmetic
 
@@ -25,9 +25,11 @@ def rounded(numerator: int, denominator: int) -> int:
     return (2 * numerator + denominator) // (2 * denominator)
 
 
-def capped(amount: int, rule: str, currency: str) -> tuple[int, str]:
-    """Limit an amount to MOST. Return it with the rule that explains it, which mentions the limit if it applies."""
-    return (amount, rule) if amount <= MOST else (MOST, f"{rule}, at most {money.text(MOST, currency)}")
+def capped(amount: int, why: Reason, currency: str, most: int = MOST) -> tuple[int, Reason]:
+    """Limit an amount. Return it with the reason that explains it, which mentions the limit if it applies."""
+    if amount <= most:
+        return amount, why
+    return most, reason(types_pb.REASON_CODE_AT_MOST, nested(why), money_value(most, currency))
 
 
 def saturated(amount: int) -> int:
@@ -40,6 +42,7 @@ def saturated(amount: int) -> int:
 # --- Tariffs
 
 BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
+_BASE_REASON = reason(types_pb.REASON_CODE_BASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,24 +82,29 @@ def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: 
     ``stops``: the number of stops between pickup and drop-off.
     """
     into.total.currency_code = rates.currency
-    total = add_line(into, BASE, rates.base, "base")
+    total = add_line(into, BASE, rates.base, _BASE_REASON)
     if rates.per_km:
-        rule = f"{exact_km_text(metres)} × {money.text(rates.per_km, rates.currency)}/km"
-        total += add_line(into, DISTANCE, rounded(rates.per_km * metres, 1000), rule)
+        why = reason(types_pb.REASON_CODE_DISTANCE, Value(metres=metres), money_value(rates.per_km, rates.currency))
+        total += add_line(into, DISTANCE, rounded(rates.per_km * metres, 1000), why)
     if rates.per_minute:
-        rule = f"{exact_duration_text(seconds)} × {money.text(rates.per_minute, rates.currency)}/min"
-        total += add_line(into, TIME, rounded(rates.per_minute * seconds, 60), rule)
+        why = reason(types_pb.REASON_CODE_TIME, Value(seconds=seconds), money_value(rates.per_minute, rates.currency))
+        total += add_line(into, TIME, rounded(rates.per_minute * seconds, 60), why)
     if stops and rates.per_stop:
-        rule = f"{plural(stops, 'stop')} × {money.text(rates.per_stop, rates.currency)}"
-        total += add_line(into, types_pb.PRICE_LINE_KIND_STOPS, rates.per_stop * stops, rule)
+        rate = money_value(rates.per_stop, rates.currency)
+        why = (
+            reason(types_pb.REASON_CODE_ONE_STOP, rate)
+            if stops == 1
+            else reason(types_pb.REASON_CODE_STOPS, Value(count=stops), rate)
+        )
+        total += add_line(into, types_pb.PRICE_LINE_KIND_STOPS, rates.per_stop * stops, why)
     if total < rates.minimum:
-        rule = f"minimum {money.text(rates.minimum, rates.currency)}"
-        total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, rule)
+        why = reason(types_pb.REASON_CODE_MINIMUM, money_value(rates.minimum, rates.currency))
+        total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, why)
     into.total.minor_units = total
     return total
 
 
-def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, rule: str) -> int:
+def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, why: Reason) -> int:
     """Add a line and return its amount."""
-    into.lines.add(kind=kind, minor_units=amount, rule=rule)
+    into.lines.add(kind=kind, minor_units=amount, why=why)
     return amount

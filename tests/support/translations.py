@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from dispatcher.explain.wording import CATALOGUE
-from dispatcher.explain.wording.logged_texts import reworded
+from dispatcher.languages.reasons import sentence_of
 from gig.v1 import events_pb2 as events_pb
 
 # Frequent in the market's English sentences, and neither French nor German.
@@ -22,7 +22,7 @@ def check_translated(english: str, translated: str) -> None:
 def check_postings_translated(log: Iterable[events_pb.Event]) -> None:
     """Assert that the arithmetic of each line of money in a log has a German translation."""
     bodies = (getattr(event, event.WhichOneof("body")) for event in log)
-    for rule in {leg.rule for body in bodies if hasattr(body, "postings") for leg in body.postings.legs}:
-        translated = reworded(rule, CATALOGUE.language("de"))
+    for leg in (leg for body in bodies if hasattr(body, "postings") for leg in body.postings.legs):
+        rule, translated = sentence_of(leg), sentence_of(leg, CATALOGUE.language("de"))
         # Arithmetic such as "2 min × ¥5/min" can have no word at all.
         assert translated != rule or not re.search("[a-z]{4}", rule), rule

@@ -67,7 +67,7 @@ def _intervened(body: events_pb.OperatorActed, words: Narrator) -> str:
         messages.append(N_("It concerns {courier}."))
     if about.evidence:
         messages.append(N_("The courier agreed: “{evidence}”."))
-    if violations := words.violations(about.accepted_violations):
+    if violations := words.violations(about):
         messages.append(N_("The operator accepted that: {violations}."))
     people = {"operator": body.operator_id, "courier": about.courier_id}
     texts = {"notice": about.notice, "evidence": about.evidence, "violations": violations}

@@ -9,11 +9,11 @@ from dispatcher.core.times import micros
 from dispatcher.explain import sentences
 from dispatcher.explain.narrator import Narrator, capitalised
 from dispatcher.explain.sentences import joined
-from dispatcher.languages import N_
-from dispatcher.languages.quantities import line_name, quantity
+from dispatcher.languages import N_, quantities
+from dispatcher.languages.quantities import line_name
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market.job_model.loads import last_handover
 from dispatcher.market.job_model.stops import number_of, places_of
-from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR
 from dispatcher.market.shared.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -85,7 +85,7 @@ def _arrival(job: job_pb.Job, words: Narrator) -> str:
         earlier=duration_text(median_us - early_us),
         later=duration_text(late_us - median_us),
         promise=arrival.promise_time,
-        share=quantity(f"{100 * arrival.probability:g} %", words.language),
+        share=quantities.percent(100 * arrival.probability, words.language),
     )
 
 
@@ -277,7 +277,8 @@ def _with_stops(trip: str, job: job_pb.Job, words: Narrator) -> str:
 
 def _with_fault(message: str, body: pb.JobCancelled | pb.JobReleased | pb.JobFailed, words: Narrator) -> str:
     """Return a message about the courier of a job, then who is at fault, who pays, and the reason."""
-    evidence, is_reason = words.logged(body.fault_reason), body.fault_reason == body.reason
+    evidence = sentence_of(body, words.language)
+    is_reason = isinstance(body, pb.JobReleased) and body.fault == job_pb.FAULT_NOBODY  # the market took the job back
     fault = N_("At fault: {party} ({reason}).") if evidence and not is_reason else N_("At fault: {party}.")
     return joined(
         words.gettext(message, courier=body.courier_id),
@@ -314,7 +315,7 @@ def made(body: pb.OfferMade, words: Narrator) -> str:
 
 
 def answered(body: pb.OfferAnswered, words: Narrator) -> str:
-    if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED and body.reason == AGREED_WITH_OPERATOR:
+    if body.why.code == types_pb.REASON_CODE_AGREED_WITH_OPERATOR:
         return words.gettext("{courier} has the job, as agreed with the operator.", courier=body.courier_id)
     return answer(_ANSWERS.get(body.outcome), body, words)
 
@@ -323,5 +324,7 @@ def answer(message: str | None, body: pb.OfferAnswered | pb.ReservationAnswered,
     """Describe the end of an offer. ``message``: what the courier did; None if the market withdrew the offer."""
     reason = body.reason if body.outcome == courier_pb.OFFER_OUTCOME_DECLINED else ""
     if message is None:
-        message, reason = N_("The offer to {courier} was withdrawn."), words.logged(body.reason)
+        message, reason = N_("The offer to {courier} was withdrawn."), body.reason
+        if isinstance(body, pb.OfferAnswered):
+            reason = sentence_of(body, words.language)
     return joined(words.gettext(message, courier=body.courier_id), because(reason, words))

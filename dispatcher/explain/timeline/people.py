@@ -6,8 +6,9 @@ from dispatcher.core.ids import deciders
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import joined, why_excluded
 from dispatcher.explain.timeline.jobs import because, payments, top_up
-from dispatcher.languages import N_
-from dispatcher.languages.quantities import level_name, quantity
+from dispatcher.languages import N_, quantities
+from dispatcher.languages.quantities import level_name
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market.reviews.standing import rule_sentence
 from dispatcher.market.shared.review_procedure import kind_text
 from dispatcher.market.state.couriers import name_of
@@ -28,13 +29,13 @@ def rated(body: pb.JobRated, words: Narrator) -> str:
     return joined(
         words.gettext("{rater} rated {other} with {stars} of 5 stars.", rater=rater, other=other, stars=rating.stars),
         words.gettext("Comment: “{comment}”", comment=rating.comment) if rating.comment else "",
-        why_excluded(rating, words.language) if rating.excluded_because else "",
+        why_excluded(rating, words.language) if rating.cause else "",
     )
 
 
 def rating_revised(body: pb.RatingRevised, words: Narrator) -> str:
     message = N_("A rating counts, as decided by {people}.")
-    if body.rating.excluded_because:
+    if body.rating.cause:
         message = N_("A rating does not count, as decided by {people}.")
     return joined(words.gettext(message, people=words.persons(deciders(body))), because(body.reason, words))
 
@@ -67,7 +68,7 @@ def standing_changed(body: pb.StandingChanged, words: Narrator) -> str:
     if change.rule:
         return joined(sentence, because(f"{rule_sentence(change, words.language)}.", words))
     decided = words.gettext("Decided by {people}.", people=words.persons(deciders(change)))
-    return joined(sentence, decided, because(change.reason, words))
+    return joined(sentence, decided, because(sentence_of(change, words.language), words))
 
 
 def pair_blocked(body: pb.PairBlocked, words: Narrator) -> str:
@@ -123,7 +124,7 @@ def online(body: pb.CourierOnline, words: Narrator) -> str:
     if body.profile.speed_mps:
         message = N_("{courier} went online ({vehicle}, stated speed {speed} m/s).")
     vehicle = words.choice(types_pb.VehicleType, body.profile.vehicle_type)
-    speed = quantity(f"{body.profile.speed_mps:g}", words.language)
+    speed = quantities.number(body.profile.speed_mps, words.language)
     return words.gettext(message, courier=body.courier_id, vehicle=vehicle, speed=speed)
 
 
@@ -166,7 +167,7 @@ def nudged(body: pb.NudgeSent, words: Narrator) -> str:
         message = N_("On request, the market advised {courier} to wait in an area {away} away: {why}.")
     why = words.gettext(
         "it expects {jobs} jobs an hour for fewer than {count} other couriers",
-        jobs=quantity(f"{nudge.jobs_per_hour:g}", words.language),
+        jobs=quantities.number(nudge.jobs_per_hour, words.language),
         count=nudge.fewer_couriers_than,
     )
     return words.gettext(message, courier=nudge.courier_id, away=nudge.travel_duration, why=why)

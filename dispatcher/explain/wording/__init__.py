@@ -1,4 +1,4 @@
-"""The French and German wording of the market's sentences: the catalogue, and texts from the log."""
+"""The French and German wording of the market's sentences."""
 
 from pathlib import Path
 

@@ -9,6 +9,7 @@ from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.formatting import duration_text, moment_text, time_text
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import micros, set_time, span
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.changes.edits import fields_of_request, requested
 from dispatcher.market.changes.jobs import (
     Edit,
@@ -331,6 +332,6 @@ def _sentence(changed: job_pb.Job, broken: PlanViolation) -> str:
         return "your courier would be late for their next job"
     delay = _DELAYS.get(broken.constraint)
     if delay is None:
-        return broken.sentence.removeprefix(f"{broken.job_id}: ")
+        return sentence(broken.why)
     whose = "a stop of your job" if broken.job_id == changed.job_id else "another client of your courier"
     return f"{whose} {delay.format(f'{ceil(broken.amount / 60)} min')}"

@@ -9,6 +9,7 @@ from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import set_span, set_time, span, timestamp
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.changes.decide import draft_edit
 from dispatcher.market.changes.jobs import Edit, edit_job, plan_after
 from dispatcher.market.job_model.cash import fare_due
@@ -34,9 +35,10 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 RETURN, SECOND_ATTEMPT = job_pb.FOLLOW_UP_KIND_RETURN, job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
-REASON = "nobody was at the door"
+NOBODY_THERE = Reason(code=types_pb.REASON_CODE_NOBODY_THERE)
 
 
 def may_follow_up(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> bool:
@@ -78,10 +80,12 @@ def draft_follow_up(
     changed.follow_up.paid_cash_minor_units += 0 if report.nobody_there else fare_due(job)
     changed.ClearField("promise_time")
     changed.ClearField("arrival")
-    drop_change(changed, REASON)
+    drop_change(changed, sentence(NOBODY_THERE))
     drafts.add(stop_reported=report)
     plan = plan_after(state, changed, door, door.time_us)
-    draft_edit(state, Edit(changed, is_minor=False), plan, door, REASON, drafts).follow_up = changed.follow_up.kind
+    draft_edit(
+        state, Edit(changed, is_minor=False), plan, door, sentence(NOBODY_THERE), drafts
+    ).follow_up = changed.follow_up.kind
     return True
 
 

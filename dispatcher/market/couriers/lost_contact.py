@@ -7,7 +7,9 @@ from dataclasses import dataclass
 
 from dispatcher.core import commands
 from dispatcher.core.formatting import choice_text, duration_text, percent_text, time_text
+from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import micros, span, timestamp
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.couriers.shifts import end_shift, picked_up_jobs, release_work
 from dispatcher.market.job_model.lifecycle import SILENT, Step, next_state
 from dispatcher.market.job_model.stops import LAST, key_of
@@ -110,8 +112,8 @@ def end_lost_jobs(state: MarketState, command: commands.EndLostJobs, now_us: int
         event.job_failed.decision_id = drafts.new_id("lost contact", event)
         paid.legs.extend(event.job_failed.postings.legs)
     if over and len(over) == len(lost):
-        release_work(state, courier, SILENT, job_pb.FAULT_NOBODY, drafts)
-        end_shift(state, courier.courier_id, SILENT, paid, now_us, drafts)
+        release_work(state, courier, sentence(SILENT), job_pb.FAULT_NOBODY, drafts)
+        end_shift(state, courier.courier_id, sentence(SILENT), paid, now_us, drafts)
     return courier.courier_id
 
 
@@ -124,12 +126,13 @@ def _job_failed(state: MarketState, lost: LostJob, now_us: int) -> events_pb.Job
     return events_pb.JobFailed(
         job_id=lost.job_id,
         courier_id=lost.courier_id,
-        reason=SILENT,
+        reason=sentence(SILENT),
         postings=ledger.lost_contact(job, *shares, state.policy.tax_basis_points),
         fault=rule.fault,
-        fault_reason=(
-            "the courier has picked up the job, and their phone has been silent since "
-            f"{time_text(lost.silent_since_us, state.time_zone)} ({duration_text(now_us - lost.silent_since_us)})"
+        why=reason(
+            types_pb.REASON_CODE_CONTACT_LOST,
+            Value(name=time_text(lost.silent_since_us, state.time_zone)),
+            Value(duration_us=now_us - lost.silent_since_us),
         ),
         by=job_pb.ACTOR_RULE,
         policy_version=policy.version,

@@ -16,11 +16,12 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 _FAULT_REASONS = {
-    job_pb.FAULT_COURIER: "the courier went offline after accepting the job",
+    job_pb.FAULT_COURIER: Reason(code=types_pb.REASON_CODE_WENT_OFFLINE),
     job_pb.FAULT_NOBODY: SILENT,
-    job_pb.FAULT_PLATFORM: "the courier's account was restricted or ended after accepting the job",
+    job_pb.FAULT_PLATFORM: Reason(code=types_pb.REASON_CODE_RESTRICTED),
 }
 
 
@@ -35,20 +36,20 @@ def release_work(
     reason: str,
     fault: job_pb.Fault,
     drafts: Drafts,
-    fault_reason: str = "",
+    why: Reason | None = None,
 ) -> None:
     """Withdraw the courier's open offer, release jobs that are not yet picked up, and leave the queue zone.
 
     Also end the reservations that the courier has confirmed.
 
-    ``fault_reason``: the evidence for the fault; if empty, a default text is used.
+    ``why``: the evidence for the fault, if it is not the usual one.
     """
     if courier.offer_id:
-        drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], reason))
+        drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], why or reason))
     for job_id in courier.job_ids:
         if state.jobs[job_id].state != lifecycle.PICKED_UP:
-            released = release(state.jobs[job_id], reason, fault, fault_reason or _FAULT_REASONS[fault])
-            released.silent = released.fault_reason == SILENT
+            released = release(state.jobs[job_id], reason, fault, why or _FAULT_REASONS[fault])
+            released.silent = released.why == SILENT
             drafts.add(job_released=released)
     end_confirmed(state, courier.courier_id, drafts)
     leave_zone_queues(state, courier.courier_id, "went offline", drafts)

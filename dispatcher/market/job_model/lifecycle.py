@@ -13,6 +13,8 @@ from dispatcher.money.prices import detour_amount
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 QUOTED, SCHEDULED, QUEUED, OFFERED = (
     job_pb.JOB_STATE_QUOTED,
@@ -41,9 +43,9 @@ UNASSIGNED = frozenset({SCHEDULED, QUEUED, OFFERED})
 HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
 
 # The reason of a release after a failed stop or an early pickup.
-NO_CAPACITY = "the courier's vehicle no longer has room for the job"
+NO_CAPACITY = Reason(code=types_pb.REASON_CODE_NO_ROOM)
 # The reason of a release or a failure after lost contact.
-SILENT = "the courier's phone was silent"
+SILENT = Reason(code=types_pb.REASON_CODE_SILENT)
 
 
 class Step(Enum):
@@ -168,7 +170,7 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
 
 def is_lost(job: job_pb.Job) -> bool:
     """Return whether the market has ended a job because its courier's phone was silent."""
-    return job.state == FAILED and job.ended_by == RULE and job.end_reason == SILENT
+    return job.state == FAILED and job.ended_by == RULE
 
 
 def requeued(job: job_pb.Job) -> events_pb.JobQueued:
@@ -180,7 +182,7 @@ def requeued(job: job_pb.Job) -> events_pb.JobQueued:
     return event
 
 
-def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, fault_reason: str) -> events_pb.JobReleased:
+def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, why: Reason) -> events_pb.JobReleased:
     """Return the event that takes a job from its courier and returns it to the queue.
 
     The amounts for this courier's detour to a moved pickup are removed from fare and pay.
@@ -190,7 +192,7 @@ def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, fault_reason: str
         courier_id=job.courier_id,
         reason=reason,
         fault=fault,
-        fault_reason=fault_reason,
+        why=why,
         way_fare_minor_units=detour_amount(job.fare),
         way_pay_minor_units=detour_amount(job.pay),
     )

@@ -6,7 +6,9 @@ from collections import deque
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from dispatcher.core.reasons import why_of, with_why
 from dispatcher.core.times import micros, occurred_time, occurred_us, timestamp
+from dispatcher.languages.reasons import sentence, sentence_of
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import NO_CAPACITY
 from dispatcher.market.job_model.loads import last_handover
@@ -78,7 +80,8 @@ def job_expired(state: MarketState, event: Event) -> None:
 def job_cancelled(state: MarketState, event: Event) -> None:
     body = event.job_cancelled
     job = end_job(state, event, body.job_id, lifecycle.CANCELLED, body.by, body.reason, body)
-    job.fault, job.fault_reason = body.fault, body.fault_reason
+    job.fault = body.fault
+    with_why(job, why_of(body))
     courier_id = job.courier_id
     if courier_id and job.job_id in state.couriers[courier_id].job_ids:
         settle(state, job, body)
@@ -90,8 +93,8 @@ def job_released(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     if body.silent:
         _keep_interrupted(state, job, event)
-    drop_change(job, body.fault_reason if body.fault == job_pb.FAULT_NOBODY else "the courier no longer has the job")
-    job.release_reason = NO_CAPACITY if body.no_room else ""
+    drop_change(job, sentence_of(body) if body.fault == job_pb.FAULT_NOBODY else "the courier no longer has the job")
+    job.release_reason = sentence(NO_CAPACITY) if body.no_room else ""
     if body.way_fare_minor_units or body.way_pay_minor_units:
         remove_detour(job)
     forget_courier(job)
@@ -121,7 +124,8 @@ def job_failed(state: MarketState, event: Event) -> None:
     body = event.job_failed
     by, back = body.by or job_pb.ACTOR_COURIER, state.visit(body.job_id, LAST).point if body.returned else None
     job = end_job(state, event, body.job_id, lifecycle.FAILED, by, body.reason, body)
-    job.fault, job.fault_reason = body.fault, body.fault_reason
+    job.fault = body.fault
+    with_why(job, why_of(body))
     if body.returned:
         job.follow_up.returned = True
     add_waiting(job, body)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dispatcher.core import commands, money
+from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.ids import PSEUDONYM
@@ -39,6 +39,7 @@ from dispatcher.market.travel.estimates import estimate_arrival
 from dispatcher.market.travel.stop_times import fill_estimates
 from dispatcher.market.travel.trips import check_length, check_price, fill_trip, served_part
 from dispatcher.money import cancellation, ledger
+from dispatcher.money.floors import less_earned
 from dispatcher.money.prices import price_job, served_fare, waiting
 from dispatcher.money.pricing import PricingProblem, reprice
 from geo.positions.cells import cell_at
@@ -188,7 +189,7 @@ def draft_cancellation(
             reason=reason,
             postings=cancellation_postings(state, job, row, now_us) if held else None,
             fault=finding.fault,
-            fault_reason=finding.reason,
+            why=finding.why,
             courier_id=job.courier_id if held else "",
             policy_version=policy.version,
         )
@@ -211,7 +212,7 @@ def cancellation_postings(
     if waited is not None and (paid := ledger.courier_amount(postings, job.courier_id)) < waited.minor_units:
         waited.minor_units -= paid
         if paid:
-            waited.rule += f" − {money.text(paid, currency)} earned"
+            waited.why.CopyFrom(less_earned(waited.why, paid, currency))
         postings.MergeFrom(ledger.top_up(job.courier_id, currency, waited) or types_pb.Postings())
     return postings if postings.legs else None
 

@@ -10,6 +10,7 @@ from collections.abc import Collection
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import timestamp
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.job_model.lifecycle import NO_CAPACITY, release
 from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, is_open, key_of, plan_stop, with_stop_reported
@@ -75,7 +76,9 @@ def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now
             drafts.add(offer_answered=withdrawal(offer, reason))
     for job_id in courier.job_ids:
         if job_id not in kept:
-            event = drafts.add(job_released=release(state.jobs[job_id], NO_CAPACITY, job_pb.FAULT_NOBODY, NO_CAPACITY))
+            event = drafts.add(
+                job_released=release(state.jobs[job_id], sentence(NO_CAPACITY), job_pb.FAULT_NOBODY, NO_CAPACITY)
+            )
             event.job_released.no_room = True
 
 

@@ -6,7 +6,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
-from dispatcher.market.changes.follow_ups import REASON, draft_follow_up, may_follow_up
+from dispatcher.market.changes.follow_ups import NOBODY_THERE, draft_follow_up, may_follow_up
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import PROGRESS_STEPS, Step, next_state, release
@@ -43,6 +43,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
 FAILED = courier_pb.PROGRESS_STEP_FAILED
@@ -145,7 +146,7 @@ def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events
     failed = events_pb.JobFailed(
         reason="the goods returned to the pickup",
         fault=job_pb.FAULT_CLIENT,
-        fault_reason=REASON,
+        why=NOBODY_THERE,
         policy_version=state.policy_of(job).version,
         returned=True,
     )
@@ -217,7 +218,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
         reason=reason or "the client did not come",
         postings=cancellation_postings(state, job, row, at_us),
         fault=finding.fault,
-        fault_reason=finding.reason,
+        why=finding.why,
         courier_id=job.courier_id,
         policy_version=policy.version,
     )
@@ -245,14 +246,12 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, waited_until_us: 
     Before the pickup, the job queues again. After the pickup, it fails, and waiting at its last stop counts.
     """
     if job.state == lifecycle.PICKED_UP:
-        why = "the courier could not complete the job"
-        failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, fault_reason=why)
+        why = Reason(code=types_pb.REASON_CODE_NOT_COMPLETED)
+        failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, why=why)
         draft_failure(state, _with_last_wait(failed, state, job, waited_until_us), failed, drafts)
     else:
-        fault_reason = "the courier gave up the job after accepting it"
-        drafts.add(
-            job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, fault_reason)
-        )
+        why = Reason(code=types_pb.REASON_CODE_GAVE_UP)
+        drafts.add(job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, why))
 
 
 # --- Stops between pickup and drop-off

@@ -9,6 +9,7 @@ from dispatcher.core.errors import DispatchError, InvalidField, WrongState
 from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_span
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.couriers.decide import working_courier
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model import lifecycle
@@ -19,7 +20,7 @@ from dispatcher.market.operations.decide import about_job, record_for_asked
 from dispatcher.market.reservations.steps import reserve_by_hand, take_reservation
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import CAPACITY, Plan, PlanProblem, most_jobs, plan_with
-from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, record
+from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, OPERATOR_DECIDED, record
 from dispatcher.market.shared.job_checks import ended_job
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.drafts import Drafts
@@ -56,7 +57,7 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
     record_for_asked(state, drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, job, chosen.courier_id)
     for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
         if offer_id:
-            drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
+            drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     draft_offer(state, job, chosen, plan, decision_id, now_us, drafts)
     return job.job_id
 
@@ -73,7 +74,7 @@ def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int,
     record_for_asked(state, drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job, job.courier_id)
     if job.state == lifecycle.OFFERED:
         for offer in open_offers(state, job.offer_id):
-            drafts.add(offer_answered=withdrawal(offer, BY_OPERATOR))
+            drafts.add(offer_answered=withdrawal(offer, OPERATOR_DECIDED))
     else:
         _release(job, drafts)
     return job.job_id
@@ -96,7 +97,7 @@ def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int,
     decision_id = record_assignment(drafts, command, plan)
     offer_id = state.courier(chosen.courier_id).offer_id
     if offer_id:
-        drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
+        drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     released = copied(job)
     remove_detour(released)
     draft_offer(state, released, chosen, plan, decision_id, now_us, drafts)
@@ -126,7 +127,7 @@ def end_shift_by_operator(state: MarketState, command: commands.EndShift, now_us
         job = state.jobs[job_id]
         if job.state != lifecycle.PICKED_UP:
             record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job_ids=[job.job_id], client_id=job.client_id)
-    release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, drafts, BY_OPERATOR)
+    release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, drafts, OPERATOR_DECIDED)
     close_shift(state, courier, BY_OPERATOR, now_us, drafts)
     return courier.courier_id
 
@@ -150,7 +151,7 @@ def checked_plan(state: MarketState, job: job_pb.Job, chosen: commands.Assignmen
     broken = [violation for violation in plan.broken if violation.constraint not in chosen.accepted - CAPACITY]
     if broken:
         names = dict.fromkeys(violation.constraint for violation in broken)
-        listed, sentences = ", ".join(names), "; ".join(violation.sentence for violation in broken)
+        listed, sentences = ", ".join(names), "; ".join(sentence(one.why_with_job) for one in broken)
         advice = "accept them by name" if CAPACITY.isdisjoint(names) else "choose a vehicle with more room"
         text = f"the courier's plan would break constraints: {sentences}. To assign the job, {advice} ({listed})"
         raise WrongState("PLAN_VIOLATIONS", text, constraints=listed)
@@ -233,13 +234,13 @@ def record_assignment(
         courier_id=chosen.courier_id,
         mode=chosen.mode,
         evidence=chosen.evidence if chosen.mode == AGREED else "",
-        accepted_violations=[violation.sentence for violation in plan.broken],
+        why=[violation.why_with_job for violation in plan.broken],
     )
 
 
 def _release(job: job_pb.Job, drafts: Drafts) -> None:
     """Take a job from its courier, who is not at fault."""
-    drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, BY_OPERATOR))
+    drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, OPERATOR_DECIDED))
 
 
 def draft_offer(

@@ -14,7 +14,7 @@ from dispatcher.market.jobs.decide import draft_cancellation, draft_failure
 from dispatcher.market.operations.apply import CORRECTABLE_US
 from dispatcher.market.rounds.offers import open_offers
 from dispatcher.market.shared.client_limits import limits_holder
-from dispatcher.market.shared.interventions import BY_OPERATOR, record
+from dispatcher.market.shared.interventions import OPERATOR_DECIDED, record
 from dispatcher.market.shared.job_checks import check_at_most, ended_job
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -25,6 +25,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 # --- Records of interventions
 
@@ -71,13 +72,13 @@ def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us
     fault = command.fault or job_pb.FAULT_PLATFORM
     if not after_pickup:
         draft_cancellation(
-            state, job, job_pb.ACTOR_OPERATOR, command.reason, Finding(fault, BY_OPERATOR), now_us, drafts
+            state, job, job_pb.ACTOR_OPERATOR, command.reason, Finding(fault, OPERATOR_DECIDED), now_us, drafts
         )
         return job.job_id
     failed = events_pb.JobFailed(
         reason=command.reason,
         fault=fault,
-        fault_reason=BY_OPERATOR,
+        why=OPERATOR_DECIDED,
         by=job_pb.ACTOR_OPERATOR,
         policy_version=state.policy_of(job).version,
     )
@@ -110,12 +111,12 @@ def adjust_pay(state: MarketState, command: commands.AdjustPay, now_us: int, dra
     elif command.minor_units <= 0:
         text = "is required for an amount below 0: you can only take back an earlier adjustment"
         raise InvalidField("adjustment.corrected_decision_id", text, "NOTHING_TO_CORRECT")
-    rule = "correction by an operator" if command.corrected_decision_id else "adjustment by an operator"
+    code = types_pb.REASON_CODE_CORRECTION if command.corrected_decision_id else types_pb.REASON_CODE_ADJUSTMENT
     return record(
         drafts,
         pb.INTERVENTION_KIND_ADJUST_PAY,
         command,
-        ledger.adjustment(courier.courier_id, state.policy.currency_code, command.minor_units, rule),
+        ledger.adjustment(courier.courier_id, state.policy.currency_code, command.minor_units, Reason(code=code)),
         courier_id=courier.courier_id,
         job_ids=[command.job_id] if command.job_id else [],
         corrected_decision_id=command.corrected_decision_id,

@@ -34,14 +34,23 @@ from dispatcher.market.operations.assignments import AGREED, checked_plan, draft
 from dispatcher.market.operations.decide import about_job
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.shared.interventions import BY_OPERATOR, record
+from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, record
 from dispatcher.market.state.changes import drop_change, forget_courier
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.disclosure import is_near_home
 from dispatcher.market.travel.trips import driven_since_last_stop, fill_trip
 from dispatcher.money import ledger
-from dispatcher.money.prices import CARRIED_OVER, Served, append_line, applied_surge, price_job, prorated, set_prices
+from dispatcher.money.prices import (
+    CARRIED_OVER,
+    FROM_EARLIER_PRICE,
+    Served,
+    append_line,
+    applied_surge,
+    price_job,
+    prorated,
+    set_prices,
+)
 from geo.travel.models import one_great_circle_m
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -77,7 +86,7 @@ def hand_over_job(state: MarketState, command: commands.HandOverJob, now_us: int
     # Draft a separate record, so that neither courier learns the other's id.
     decision_id = record_assignment(drafts, command, plan)
     if offer_id := state.couriers[chosen.courier_id].offer_id:
-        drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
+        drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     first = len(drafts.events)
     draft_offer(with_rest, rest, chosen, plan, decision_id, now_us, drafts)
     _relate_to_whole_job(drafts.events[first], drafts.events[first + 1], changed)
@@ -167,7 +176,7 @@ def _rest(state: MarketState, changed: job_pb.Job, least_pay: int, now_us: int) 
     if (rates := state.rules_of(changed).rates.get(changed.spec.kind)) is not None:
         price_job(priced, *rates, state.policy_of(changed), applied_surge(changed))
     missing = max(least_pay - priced.pay.total.minor_units, 0)
-    append_line(priced.pay, types_pb.PriceLine(kind=CARRIED_OVER, minor_units=missing, rule="from the earlier price"))
+    append_line(priced.pay, types_pb.PriceLine(kind=CARRIED_OVER, minor_units=missing, why=FROM_EARLIER_PRICE))
     rest.pay.CopyFrom(priced.pay)
     return rest
 

@@ -99,7 +99,7 @@ def _complete_lost_job(
     done.sequence, done.ended_by = event.sequence, lifecycle.OPERATOR
     done.end_time.CopyFrom(at)
     done.end_report_time.CopyFrom(job.end_time)
-    for name in ("end_reason", "fault", "fault_reason"):
+    for name in ("end_reason", "fault", "fault_reason", "why"):
         done.ClearField(name)
     if is_returning(job):
         done.follow_up.returned = True

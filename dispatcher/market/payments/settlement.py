@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from math import ceil
 
 from dispatcher.core.messages import copied
+from dispatcher.core.reasons import why_of, with_why
 from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
 from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.market.job_model.stops import FIRST, LAST, progress_of
@@ -271,7 +272,7 @@ def _take(
     for line in reversed(lines):
         part = min(amount, line.minor_units)
         if part > 0 and kind in (None, line.kind):
-            taken.insert(0, types_pb.PriceLine(kind=line.kind, minor_units=part, rule=line.rule))
+            taken.insert(0, with_why(types_pb.PriceLine(kind=line.kind, minor_units=part), why_of(line)))
             line.minor_units -= part
             amount -= part
     return taken

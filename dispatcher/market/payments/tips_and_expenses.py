@@ -77,7 +77,7 @@ def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, d
     added.expense.kind, added.expense.minor_units = command.kind, command.minor_units
     added.expense.after_end = job.state in lifecycle.TERMINAL
     added.expense.add_time.CopyFrom(timestamp(now_us))
-    added.postings.CopyFrom(ledger.expense(job, command.minor_units, name))
+    added.postings.CopyFrom(ledger.expense(job, command.minor_units, command.kind))
     return job.job_id
 
 

@@ -15,6 +15,7 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.job_model.stops import wanted_us
 from dispatcher.market.reservations.decide import agree_ahead, end, end_with_terms, request_confirmation, time_out
 from dispatcher.market.reservations.offers import (
@@ -259,7 +260,7 @@ def reserve_by_hand(
     set_time(offer.expire_time, expires_us)
     set_span(offer.time_to_answer, expires_us - now_us)
     if has_agreed:
-        agree_ahead(offer, AGREED_WITH_OPERATOR, drafts)
+        agree_ahead(offer, sentence(AGREED_WITH_OPERATOR), drafts)
 
 
 def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Choice:

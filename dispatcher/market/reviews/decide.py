@@ -9,6 +9,7 @@ from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.ids import deciders, set_deciders
 from dispatcher.core.messages import copied
+from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.payments.holds import fill_release
 from dispatcher.market.reviews.standing import change_standing_by_human
@@ -90,7 +91,7 @@ def decide(state: MarketState, command: commands.DecideReview, now_us: int, draf
         command.reviewer_id,
         state.policy.currency_code,
         state.policy.reviews.piece_minor_units,
-        f"review {review.review_id}",
+        reason(types_pb.REASON_CODE_REVIEW_PAY, Value(name=review.review_id)),
     )
     drafts.add(
         review_opinion_given=events_pb.ReviewOpinionGiven(
@@ -214,8 +215,8 @@ def _end_review(
 
 def _compensation(state: MarketState, review: pb.Review) -> types_pb.Postings | None:
     book = ledger.adjustment if review.subject_id in state.courier_index else ledger.refund
-    rule = f"compensation decided by review {review.review_id}"
-    return book(review.subject_id, state.policy.currency_code, review.compensation_minor_units, rule)
+    why = reason(types_pb.REASON_CODE_REVIEW_COMPENSATION, Value(name=review.review_id))
+    return book(review.subject_id, state.policy.currency_code, review.compensation_minor_units, why)
 
 
 def _draft_consequences(
@@ -265,6 +266,6 @@ def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str
     if counts_now:
         rating.cause, rating.excluded_because = policy_pb.EXCLUSION_CAUSE_REVIEW, review.answer
     else:
-        rating.ClearField("cause")
-        rating.ClearField("excluded_because")
+        for name in ("cause", "excluded_because", "why"):
+            rating.ClearField(name)
     rating.decision_id = drafts.new_id("rating", event)

@@ -6,7 +6,9 @@ from dispatcher.core import commands
 from dispatcher.core.complete import check_same_members
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.messages import copied, named_value, value_name
+from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, known_end_us, micros, span, timestamp
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import trip_begun_us, wanted_us
 from dispatcher.market.shared.job_checks import ended_job
@@ -19,6 +21,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 from ratings.exclusions import Cause, Circumstances, Exclusion, ExclusionRules, exclusion
 
 CLIENT, COURIER = job_pb.ACTOR_CLIENT, job_pb.ACTOR_COURIER
@@ -57,7 +60,7 @@ def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Dra
     drafted.decision_id = drafts.new_id("rating", event)
     if exclusion_ is not None:
         drafted.cause = named_value(policy_pb.ExclusionCause, exclusion_.cause.name)
-        drafted.excluded_because = exclusion_.reason
+        drafted.why.CopyFrom(_reason(exclusion_))
         if exclusion_.cause in FLAGGED:
             open_review(
                 state,
@@ -69,11 +72,28 @@ def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Dra
                     decision_id=drafted.decision_id,
                     decision_kind=transparency_pb.DECISION_KIND_EXCLUSION,
                     job_id=job.job_id,
-                    statement=exclusion_.reason,
+                    statement=sentence(drafted.why),
                     rating=drafted,
                 ),
             )
     return job.job_id
+
+
+def _reason(found: Exclusion) -> Reason:
+    """Return why a rating does not count, as the log holds it."""
+    if found.tag:
+        code = types_pb.REASON_CODE_SAFETY_TAG if found.cause is Cause.SAFETY_REPORT else types_pb.REASON_CODE_TAG
+        return reason(code, Value(name=found.tag))
+    return reason(_CODES[found.cause], *(Value(count=number) for number in found.numbers))
+
+
+# The causes that follow from the circumstances of a job.
+_CODES = {
+    Cause.RETALIATION: types_pb.REASON_CODE_RETALIATION,
+    Cause.APP_FAULT: types_pb.REASON_CODE_OUTAGE,
+    Cause.LATE_PREPARATION: types_pb.REASON_CODE_LATE_PREPARATION,
+    Cause.LATE_ASSIGNMENT: types_pb.REASON_CODE_LATE_ASSIGNMENT,
+}
 
 
 def _stars_of(state: MarketState, job_id: str, side: job_pb.Actor, past: commands.PastJob | None) -> int | None:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.complete import complete
 from dispatcher.core.times import span, timestamp
-from dispatcher.languages import ENGLISH, N_, Language
-from dispatcher.languages.quantities import quantity
+from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.market.couriers import decide as couriers
 from dispatcher.market.shared.review_procedure import open_review
 from dispatcher.market.state.drafts import Drafts
@@ -26,10 +25,13 @@ from ratings.standing import StandingCause
 def rule_sentence(change: rating_pb.StandingChange, language: Language = ENGLISH) -> str:
     """Return the rule that led to a change, with the numbers behind it."""
     message, value_format, limit_format = _TEXTS[cause_of(change.cause)]
-    value = quantity(format(change.value, value_format), language)
-    limit = quantity(format(change.threshold, limit_format), language)
+    value, limit = _figure(change.value, value_format, language), _figure(change.threshold, limit_format, language)
     finding = language.gettext(message, value=value, limit=limit, count=f"{change.count:.0f}")
     return language.gettext("{finding} (rule {name})", finding=finding, name=repr(change.rule))
+
+
+def _figure(value: float, form: str, language: Language) -> str:
+    return language.percent(round(100 * value) / 100) if form == "%" else quantities.number(value, language, form)
 
 
 # Each message with the formats of its value and of its limit.
@@ -38,8 +40,8 @@ _TEXTS: dict[StandingCause, tuple[str, str, str]] = complete(
         StandingCause.SCORE_BELOW: (N_("the score of {value} from {count} ratings is below {limit}"), ".2f", "g"),
         StandingCause.RELEASED_SHARE_ABOVE: (
             N_("{value} of about {count} accepted jobs were given up before the pickup, more than {limit}"),
-            ".0%",
-            ".0%",
+            "%",
+            "%",
         ),
         StandingCause.SAFETY_REPORTS: (
             N_("the weighted number of safety reports is {value} (limit {limit})"),
@@ -48,8 +50,8 @@ _TEXTS: dict[StandingCause, tuple[str, str, str]] = complete(
         ),
         StandingCause.DECLINED_SHARE_ABOVE: (
             N_("{value} of about {count} answered offers were declined, more than {limit}"),
-            ".0%",
-            ".0%",
+            "%",
+            "%",
         ),
     },
     StandingCause,

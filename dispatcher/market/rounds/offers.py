@@ -8,6 +8,7 @@ from itertools import compress
 import numpy as np
 
 from dispatcher.core.messages import copied
+from dispatcher.core.reasons import Why, with_why
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import cash_due
@@ -227,7 +228,7 @@ def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_
 # --- Closing offers
 
 
-def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str) -> events_pb.OfferAnswered:
+def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: Why) -> events_pb.OfferAnswered:
     """Return the event that closes an open offer, for all of its jobs."""
     answer = events_pb.OfferAnswered()
     fill_answer(answer, offer, outcome, reason)
@@ -235,15 +236,16 @@ def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: st
 
 
 def fill_answer(
-    answer: events_pb.OfferAnswered, offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str
+    answer: events_pb.OfferAnswered, offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: Why
 ) -> None:
     """Fill in the event that closes an open offer."""
     answer.offer_id, answer.courier_id = offer.offer_id, offer.courier_id
-    answer.outcome, answer.reason = outcome, reason
+    answer.outcome = outcome
+    with_why(answer, reason)
     answer.job_ids.extend(offered.job_id for offered in offer.jobs)
 
 
-def withdrawal(offer: offer_pb.Offer, reason: str) -> events_pb.OfferAnswered:
+def withdrawal(offer: offer_pb.Offer, reason: Why) -> events_pb.OfferAnswered:
     """Return the event that withdraws an open offer."""
     return answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason)
 
@@ -317,7 +319,7 @@ def taken(offer: offer_pb.Offer) -> events_pb.OfferAnswered:
 
 
 def accept(
-    state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts
+    state: MarketState, offer: offer_pb.Offer, reason: Why, now_us: int, drafts: Drafts
 ) -> events_pb.OfferAnswered:
     """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
     answer = drafts.add().offer_answered

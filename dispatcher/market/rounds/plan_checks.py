@@ -13,7 +13,8 @@ from dataclasses import dataclass
 import numpy as np
 
 from dispatcher.core.errors import WrongState
-from dispatcher.core.messages import copied
+from dispatcher.core.messages import copied, named_value
+from dispatcher.core.reasons import Value, nested, reason
 from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.job_model.stops import NEVER, StopKey, key_of, keys_of, plan_stop
 from dispatcher.market.rounds.problem import problem_of
@@ -24,6 +25,8 @@ from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 from matching.filters.checks import Violation
 from matching.filters.plan_check import best_orders, check_plan
 from matching.filters.registry import Capacity, Promise, Reserved, Zone
@@ -45,7 +48,16 @@ class PlanViolation:
     constraint: str
     job_id: str
     amount: float
-    sentence: str
+
+    @property
+    def why(self) -> Reason:
+        """The constraint, and by how much the plan breaks it."""
+        return reason(named_value(types_pb.ReasonCode, f"breaks_{self.constraint}"), Value(count=round(self.amount)))
+
+    @property
+    def why_with_job(self) -> Reason:
+        """The same, after the job that it concerns."""
+        return reason(types_pb.REASON_CODE_VIOLATION, Value(job_id=self.job_id), nested(self.why))
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,10 +147,7 @@ class PlanProblem:
         return min([*plans, *(self.plan(order, judge) for order in tried)], key=rank)
 
     def _violation(self, violation: Violation) -> PlanViolation:
-        job_id = self.stops[violation.point].job_id
-        name, sentence = violation.constraint
-        text = f"{job_id}: {sentence.format(amount=violation.amount)}"
-        return PlanViolation(constraint=name, job_id=job_id, amount=violation.amount, sentence=text)
+        return PlanViolation(violation.constraint.name, self.stops[violation.point].job_id, violation.amount)
 
 
 def state_with(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) -> MarketState:

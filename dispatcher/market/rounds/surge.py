@@ -10,6 +10,7 @@ import numpy as np
 
 from dispatcher.core.formatting import time_text
 from dispatcher.core.plugins import PluginError
+from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, span, timestamp
 from dispatcher.market.job_model.stops import FIRST, places_of
 from dispatcher.market.rounds.demand import demand
@@ -21,7 +22,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.market.travel.speeds import paces
-from dispatcher.money.prices import Surge
+from dispatcher.money.prices import DEMAND, Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, SCALE, counted, tick
 from geo.positions.cells import cell_at, cell_name
 from geo.units import E7, Ints, from_e7_array
@@ -34,7 +35,7 @@ from gig.v1 import types_pb2 as types_pb
 # --- Surge
 
 # The rule of a multiplier that an operator has set.
-BY_OPERATOR = "set by an operator's zone"
+BY_OPERATOR = reason(types_pb.REASON_CODE_ZONE_OVERRIDE)
 NO_SURGE = Surge(NO_SURGE_PERCENT)
 
 
@@ -110,14 +111,14 @@ def surge_at(state: MarketState, latitude: float, longitude: float, now_us: int)
     if override is None and not state.surge.surging:
         return NO_SURGE
     if not state.policy.HasField("surge"):
-        return NO_SURGE if override is None else Surge(round(100 * override), rule=BY_OPERATOR)
+        return NO_SURGE if override is None else Surge(round(100 * override), why=BY_OPERATOR)
     policy = state.policy.surge
     cell = cell_at(latitude, longitude, policy.resolution)
     if override is not None:
         found = Surge(round(100 * override), cell_name(cell), BY_OPERATOR)
     elif cell in state.surge.surging:
         percent, demand, supply = state.surge.surging[cell]
-        found = Surge(percent, cell_name(cell), "demand", state.surge.sequence, demand, supply)
+        found = Surge(percent, cell_name(cell), DEMAND, state.surge.sequence, demand, supply)
     else:
         return NO_SURGE
     if found.percent == NO_SURGE_PERCENT:
@@ -125,7 +126,8 @@ def surge_at(state: MarketState, latitude: float, longitude: float, now_us: int)
     names = {zone.name for zone in zones.at(latitude, longitude)} if policy.emergency_caps else set()
     for cap in policy.emergency_caps:
         if found.percent > cap.cap_percent and _cap_applies(cap, names, now_us):
-            found = replace(found, percent=cap.cap_percent, rule=f"emergency cap: {cap.reason}")
+            why = reason(types_pb.REASON_CODE_EMERGENCY_CAP, Value(name=cap.reason))
+            found = replace(found, percent=cap.cap_percent, why=why)
     return found
 
 

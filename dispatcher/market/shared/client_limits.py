@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from dispatcher.core.errors import ClientLimitReached
-from dispatcher.core.formatting import duration_text, plural
+from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
+from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import micros
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.state.clients import Group
@@ -15,6 +16,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.money.cancellation import Finding, grace_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
 
 
 def limits_holder(state: MarketState, client_id: str) -> str:
@@ -84,8 +86,8 @@ def within_free_cancellations(state: MarketState, job: job_pb.Job, finding: Find
     limit, since_us = limits_of(state, job.client_id).free_cancellations, now_us - state.memory_us
     if len(earlier) < limit or sum(micros(state.jobs[one].end_time) >= since_us for one in earlier) < limit:
         return finding
-    text = f"the client had used all free cancellations: {limit} within {duration_text(state.memory_us)}"
-    return Finding(job_pb.FAULT_CLIENT, text)
+    why = reason(types_pb.REASON_CODE_FREE_CANCELLATIONS_USED, Value(count=limit), Value(duration_us=state.memory_us))
+    return Finding(job_pb.FAULT_CLIENT, why)
 
 
 # --- Jobs beyond ``trusted_jobs``

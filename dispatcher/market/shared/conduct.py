@@ -11,6 +11,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, level_of
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import types_pb2 as types_pb
 from ratings.standing import Breach, Level, breaches
 
 
@@ -34,7 +35,7 @@ def required_change(state: MarketState, person_id: str) -> rating_pb.StandingCha
         change.cause = named_value(policy_pb.StandingCause, found.rule.cause.name)
         change.value, change.threshold, change.count = found.value, found.rule.threshold, found.count
     else:
-        change.reason = "no rule applies any longer"
+        change.why.code = types_pb.REASON_CODE_NO_RULE_APPLIES
     return change
 
 

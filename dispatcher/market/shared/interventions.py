@@ -6,15 +6,19 @@ from typing import Any
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.state.drafts import Drafts
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
-BY_OPERATOR = "an operator decided it"
+OPERATOR_DECIDED = Reason(code=types_pb.REASON_CODE_OPERATOR_DECIDED)
+# The same, for the fields that hold only text.
+BY_OPERATOR = sentence(OPERATOR_DECIDED)
 
 
-AGREED_WITH_OPERATOR = "the courier agreed with an operator"
+AGREED_WITH_OPERATOR = Reason(code=types_pb.REASON_CODE_AGREED_WITH_OPERATOR)
 
 
 def check_reason(command: commands.Intervention) -> None:

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from dispatcher.core import commands
 from dispatcher.core.complete import complete, numbers_of
-from dispatcher.core.formatting import distance_text, duration_text
+from dispatcher.core.formatting import duration_text
 from dispatcher.core.times import SECOND, duration, micros, span
-from dispatcher.languages import ENGLISH, N_, Language
-from dispatcher.languages.quantities import amount, quantity
+from dispatcher.languages import ENGLISH, N_, Language, quantities
+from dispatcher.languages.quantities import amount
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import Plausibility
 from dispatcher.market.job_model.stops import FIRST, reported_stop
@@ -224,7 +224,7 @@ def consequence_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) ->
 
 
 def _fact_text(fact: pb.ImplausibleFact, language: Language) -> str:
-    far, most = (quantity(distance_text(metres), language) for metres in (fact.metres, fact.most_metres))
+    far, most = (quantities.distance(metres, language) for metres in (fact.metres, fact.most_metres))
     message = _FACT_TEXTS[fact.check]
     pay = amount(fact.accepted_pay.minor_units, fact.accepted_pay.currency_code, language) if "{pay}" in message else ""
     return language.gettext(message, far=far, most=most, pay=pay, elapsed=duration_text(span(fact.elapsed)))

@@ -11,6 +11,7 @@ import numpy as np
 from dispatcher.core.events import WITH_POSTINGS, Use, bodies_for, paid_for
 from dispatcher.core.times import SECOND, event_occurred_us, micros
 from dispatcher.explain.index import decisions_of
+from dispatcher.languages.reasons import with_sentences
 from dispatcher.money.surge import NO_SURGE_PERCENT
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -78,7 +79,7 @@ class EventRows:
             self._reviews.add(review)
 
     def _add_money(self, event: events_pb.Event, kind: str, body: Any) -> None:
-        postings = body.postings
+        postings = with_sentences(body.postings)
         if postings.transfers:  # the table lists them after the legs
             postings = types_pb.Postings(
                 currency_code=postings.currency_code, legs=[*postings.legs, *postings.transfers]

@@ -1,7 +1,7 @@
 """Finish a response before it is sent: add what the log does not hold, and remove what the recipient must not see.
 
-One pass over the response does both. It visits only the fields that can contain a message to change. Before that,
-``record_accesses`` writes each privileged access to personal data to the log.
+One pass over the response does both, and turns reasons into English sentences. It visits only the fields that can
+contain a message to change. Before that, ``record_accesses`` logs each privileged access to personal data.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from dispatcher.core import commands
 from dispatcher.core.messages import descriptor_of, fields_below
 from dispatcher.core.money import digits_of
 from dispatcher.explain import privacy
+from dispatcher.languages.reasons import write_sentence
 from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
@@ -51,7 +52,9 @@ def finish(response: Any, recipient: Recipient) -> None:
 
 
 def _walk(message: Any, descriptor: Descriptor, recipient: Recipient) -> None:
-    action, fields = _steps(descriptor, recipient.role)
+    has_reason, action, fields = _steps(descriptor, recipient.role)
+    if has_reason:
+        write_sentence(message)
     if action is not None:
         action(message, recipient)
     for name, is_repeated, inner in fields:
@@ -63,17 +66,21 @@ def _walk(message: Any, descriptor: Descriptor, recipient: Recipient) -> None:
 
 
 @cache
-def _steps(descriptor: Descriptor, role: str) -> tuple[Action | None, tuple[tuple[str, bool, Descriptor], ...]]:
-    """Return the action for messages of a type, and the fields to enter: (name, whether it is repeated, type)."""
+def _steps(descriptor: Descriptor, role: str) -> tuple[bool, Action | None, tuple[tuple[str, bool, Descriptor], ...]]:
+    """Return whether messages of a type have a reason, their action, and the fields to enter.
+
+    Each field is (name, whether it is repeated, type).
+    """
     by_class = _FOR_ANY_ROLE | _BY_ROLE.get(role, {})
     actions = {descriptor_of(message_class): action for message_class, action in by_class.items()}
     fields = tuple(
         (field.name, field.is_repeated, inner)
         for field in descriptor.fields
-        if (inner := field.message_type) is not None
-        if inner in actions or any(below.message_type in actions for below in fields_below(inner))
+        if (inner := field.message_type) is not None and field.name != "why"
+        if inner in actions
+        or any(below.message_type in actions or below.name == "why" for below in fields_below(inner))
     )
-    return actions.get(descriptor), fields
+    return "why" in descriptor.fields_by_name, actions.get(descriptor), fields
 
 
 def _add_digits(amount: types_pb.Money, _recipient: Recipient) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from dispatcher.core import commands
-from dispatcher.languages import ENGLISH
+from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.market import queries
 from dispatcher.market.job_model.loads import part_of_courier
@@ -27,7 +27,6 @@ from services.worker.methods.statements import (
     part_handed_over,
     period_of,
     phases_of,
-    reword_lines,
     statement,
     statement_line,
     tip_line,
@@ -51,8 +50,8 @@ class PayService:
         response.account.CopyFrom(await self._balance(call.request.worker_id))
         held = queries.held_pay(self._served.market, call.request.worker_id, call.request.job_id)
         response.held.minor_units, response.held.currency_code = saturated(held), response.total.currency_code
-        if (language := await language_of(call)) != ENGLISH:
-            await asyncio.to_thread(reword_lines, response, language)  # a statement can have thousands of lines
+        language = await language_of(call)
+        await asyncio.to_thread(write_sentences, response, language)  # a statement can have thousands of lines
         if start is not None:
             response.start_time.FromMicroseconds(start)
         if end is not None:

@@ -11,8 +11,6 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.time_zones import day_start_us, time_zone
 from dispatcher.core.times import HOUR_US, micros
-from dispatcher.explain.wording.logged_texts import reworded
-from dispatcher.languages import Language
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import last_handover, part_of_courier
@@ -24,6 +22,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 
 # --- Lines and totals
 
@@ -110,15 +109,10 @@ def statement_line(line: PayLine) -> pb.StatementLine:
         minor_units=line.minor_units,
         sequence=line.sequence,
         rule=line.rule,
+        why=Reason.FromString(line.why),
     )
     shown.time.FromDatetime(line.time)
     return shown
-
-
-def reword_lines(response: pb.GetStatementResponse, language: Language) -> None:
-    """Translate the arithmetic of each line, in place."""
-    for line in response.lines:
-        line.rule = reworded(line.rule, language)
 
 
 def tip_line(event: events_pb.Event) -> pb.StatementLine:
@@ -130,7 +124,7 @@ def tip_line(event: events_pb.Event) -> pb.StatementLine:
         kind=types_pb.PriceLineKind.Name(leg.line),
         minor_units=leg.minor_units,
         sequence=event.sequence,
-        rule=leg.rule,
+        why=leg.why,
         time=event.time,
     )
 

@@ -11,6 +11,7 @@ import numpy as np
 from google.protobuf.json_format import MessageToDict
 
 from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.languages.reasons import sentence_of, with_sentences
 from dispatcher.market.state.positions import logged_moves_e7, logged_numbers
 from dispatcher.measures.records.distance_tracker import step_metres
 from geo.units import E7, from_e7
@@ -71,13 +72,13 @@ class CourierTrail:
             case "offer_made" if event.offer_made.offer.courier_id == self.person_id:
                 offer = event.offer_made.offer
                 self.open[offer.offer_id] = {
-                    "offer": MessageToDict(offer_for_courier(offer), preserving_proto_field_name=True)
+                    "offer": MessageToDict(with_sentences(offer_for_courier(offer)), preserving_proto_field_name=True)
                 }
             case "offer_answered" if event.offer_answered.courier_id == self.person_id:
                 answered = event.offer_answered
                 row = self.open.pop(answered.offer_id, {})
                 row["outcome"] = courier_pb.OfferOutcome.Name(answered.outcome)
-                row["reason"], row["answer_time"] = answered.reason, event.time.ToJsonString()
+                row["reason"], row["answer_time"] = sentence_of(answered), event.time.ToJsonString()
                 self._write(self.offers, row)
 
     def _add_round(self, event: events_pb.Event) -> None:

@@ -25,6 +25,7 @@ from dispatcher.explain.privacy import (
     redact_change_for_client,
     redact_job_for_client,
 )
+from dispatcher.languages.reasons import sentence, with_sentences
 from dispatcher.log import proof_files
 from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query
@@ -38,6 +39,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.types_pb2 import Reason
 from services.worker.host.devices import devices_of
 from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
@@ -115,7 +117,7 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
 
 
 def _plain(message: Message) -> Row:
-    plain: Row = MessageToDict(message, preserving_proto_field_name=True)
+    plain: Row = MessageToDict(with_sentences(message), preserving_proto_field_name=True)
     return plain
 
 
@@ -203,7 +205,7 @@ async def _pay(pool: asyncpg.Pool, market_id: str, person_id: str, *, transfers:
             "kind": types_pb.PriceLineKind.Name(row["kind"]),
             "minor_units": row["minor_units"],
             "currency_code": row["currency_code"],
-            "rule": row["rule"],
+            "rule": sentence(Reason.FromString(row["why"]) if row["why"] else row["rule"]),
         }
 
 

@@ -110,7 +110,7 @@ def _reference(descriptor: Descriptor, defs: dict[str, Any]) -> dict[str, Any]:
         return _WELL_KNOWN[name]
     if name not in defs:
         defs[name] = {}  # a placeholder that ends the recursion for messages that contain themselves
-        defs[name] = _object(**{field.name: _field(field, defs) for field in descriptor.fields})
+        defs[name] = _object(**{field.name: _field(field, defs) for field in descriptor.fields if field.name != "why"})
     return {"$ref": f"#/$defs/{name}"}
 
 

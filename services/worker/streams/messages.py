@@ -16,6 +16,7 @@ from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.times import SECOND, micros
 from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market.shared.plausibility import consequence_sentence, flag_sentence
 from dispatcher.market.state.demand import is_advice
 from dispatcher.money.ledger import courier_amount
@@ -56,7 +57,7 @@ def _offer(body: events_pb.OfferMade) -> CourierMessage:
 
 
 def _offer_closed(body: events_pb.OfferAnswered | events_pb.ReservationAnswered) -> CourierMessage:
-    closed = courier_pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=body.reason)
+    closed = courier_pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=sentence_of(body))
     return body.courier_id, Message(offer_closed=closed)
 
 

@@ -16,9 +16,11 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import SENTENCES, entry_of
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.languages import ENGLISH, Language
+from dispatcher.market.rounds.plan_checks import PlanViolation
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from matching.filters.checks import Constraint
 from matching.filters.registry import FILTERS
 from tests.support.kit import Bench
@@ -80,11 +82,11 @@ def test_every_kind_of_event_has_french_and_german_sentences_without_a_placehold
 def test_every_constraint_that_an_operator_can_accept_is_translated() -> None:
     values = [value for kind in FILTERS.values() for value in vars(kind).values()]
     values += [one for value in values if type(value) is tuple for one in value]
-    texts = [f"j:1: {one.sentence.format(amount=12.0)}" for one in values if isinstance(one, Constraint)]
-    assert len(texts) > 10
-    translated = Narrator(Bench().market, GERMAN).violations(texts)
+    reasons = [PlanViolation(one.name, "j:1", 12.0).why_with_job for one in values if isinstance(one, Constraint)]
+    assert len(reasons) > 10
+    translated = Narrator(Bench().market, GERMAN).violations(transparency_pb.Intervention(why=reasons))
     assert not ENGLISH_WORDS.search(translated), translated
-    assert translated.count("j:1: ") == len(texts)
+    assert translated.count("j:1: ") == len(reasons)
 
 
 def test_a_sentence_shows_the_number_of_the_job_and_the_display_name_and_its_entry_keeps_the_ids() -> None:

@@ -10,6 +10,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.explain.decisions import explain
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -92,7 +93,7 @@ def test_a_new_policy_does_not_change_what_a_running_job_costs_and_pays(end, is_
             bench.market = Market.restore(bench.market.snapshot())
         end(bench)
         job = bench.job()
-        ends.append((job.state, job.fault, job.fault_reason, job.fare, job.pay, job.money))
+        ends.append((job.state, job.fault, sentence_of(job), job.fare, job.pay, job.money))
     assert ends[0] == ends[1]
 
 

@@ -10,6 +10,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import queries
 from dispatcher.money import cancellation, ledger
 from gig.v1 import job_pb2, types_pb2
@@ -41,7 +42,7 @@ def test_a_client_who_cancels_late_pays_a_fee_to_the_courier() -> None:
     bench.wait(130)
     job = cancel(bench)
     assert job.fault == job_pb2.FAULT_CLIENT
-    assert "en route for 2 min 10 s" in job.fault_reason
+    assert "en route for 2 min 10 s" in sentence_of(job)
     assert (job.money.fare_minor_units, job.money.pay_minor_units) == (500, 500)
 
 
@@ -51,7 +52,7 @@ def test_a_client_with_a_late_courier_pays_nothing_and_the_platform_compensates_
     bench.wait(600)
     job = cancel(bench)
     assert job.fault == job_pb2.FAULT_PLATFORM
-    assert "later than announced to the client" in job.fault_reason
+    assert "later than announced to the client" in sentence_of(job)
     money = job.money
     assert (money.fare_minor_units, money.pay_minor_units, money.platform_minor_units) == (0, 300, -300)
 
@@ -97,7 +98,7 @@ def test_a_client_pays_nothing_after_the_courier_arrived_too_late(ends_by, late_
         bench.progress("NO_SHOW")
     job = bench.job()
     assert (job.fault, job.money.fare_minor_units, job.money.pay_minor_units) == (fault, fare, pay)
-    assert ("40 min 0 s later than announced" in job.fault_reason) == (fault == job_pb2.FAULT_PLATFORM)
+    assert ("40 min 0 s later than announced" in sentence_of(job)) == (fault == job_pb2.FAULT_PLATFORM)
 
 
 def test_a_job_that_returns_to_the_queue_has_no_announced_pickup() -> None:
@@ -137,7 +138,7 @@ def test_giving_up_an_accepted_job_is_the_couriers_fault_and_costs_nothing() -> 
     bench = Bench()
     bench.assign()
     event = bench.progress("FAILED")[0].job_released
-    assert (event.fault, event.fault_reason) == (
+    assert (event.fault, sentence_of(event)) == (
         job_pb2.FAULT_COURIER,
         "the courier gave up the job after accepting it",
     )

@@ -13,6 +13,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.time_zones import FIRST_MONDAY_US
 from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
 from dispatcher.money import floors, ledger
@@ -77,8 +78,8 @@ def test_new_york_has_a_floor_for_each_trip() -> None:
     assert job.pay.total.minor_units == round(136.0 * miles + 58.3 * 20)
     line = job.pay.lines[-1]
     assert line.kind == TOP_UP
-    assert "$1.36/mile" in line.rule
-    assert "$0.583/min × 20 min" in line.rule
+    assert "$1.36/mile" in sentence_of(line)
+    assert "$0.583/min × 20 min" in sentence_of(line)
     assert job.money.pay_minor_units == job.pay.total.minor_units
 
 
@@ -113,7 +114,7 @@ def test_california_has_a_floor_for_engaged_time_without_waiting_between_jobs() 
     assert settled[0].engaged_metres == metres
     expected = 1.2 * 1650 * engaged_s / 3600 + 36 * metres / 1609.344 - earned
     assert settled[0].top_up.minor_units == round(expected)
-    assert "120 % × $16.50/h" in settled[0].top_up.rule
+    assert "120 % × $16.50/h" in sentence_of(settled[0].top_up)
 
 
 def test_a_pay_period_can_end_during_a_job() -> None:

@@ -6,6 +6,7 @@ import pytest
 from google.protobuf.duration_pb2 import Duration
 
 from dispatcher import policy
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.money.prices import Surge, price_job
 from dispatcher.money.tariffs import rates_of
 from gig.v1 import job_pb2
@@ -26,4 +27,4 @@ def test_a_discount_ends_at_the_minimum_fare_and_says_so(metres, fare, rule) -> 
     rates = (rates_of(tariffs[0], chosen.currency_code) for tariffs in (chosen.fares, chosen.pays))
     price_job(job, *rates, chosen, Surge(percent=50))
     assert job.fare.total.minor_units == fare == sum(line.minor_units for line in job.fare.lines)
-    assert job.fare.lines[-1].rule == rule
+    assert sentence_of(job.fare.lines[-1]) == rule

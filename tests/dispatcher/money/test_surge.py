@@ -12,6 +12,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.money.surge import SurgeField, counted, field_of, tick
 from geo.positions.cells import CellGrid, cell_at, cells_at
@@ -215,7 +216,7 @@ def test_an_emergency_cap_applies_only_in_its_zone_and_period() -> None:
     crowded(bench)
     ticks(bench, 4)
     capped = bench.place("capped")
-    assert (capped.surge.multiplier_percent, capped.surge.rule) == (110, "emergency cap: flood of the century")
+    assert (capped.surge.multiplier_percent, sentence_of(capped.surge)) == (110, "emergency cap: flood of the century")
     bench.wait(3700)
     crowded(bench)
     ticks(bench, 4)

@@ -254,7 +254,17 @@ def statement_of(bench: Bench) -> pay_pb.GetStatementResponse:
     """Return the statement of a courier from the postings of the log."""
     at = datetime.fromtimestamp(bench.now / SECOND, UTC)
     lines = [
-        PayLine(event.sequence, at, "", "", leg.line, leg.minor_units, body.postings.currency_code, leg.rule)
+        PayLine(
+            event.sequence,
+            at,
+            "",
+            "",
+            leg.line,
+            leg.minor_units,
+            body.postings.currency_code,
+            leg.rule,
+            leg.why.SerializeToString(),
+        )
         for event in bench.log
         if "postings" in (body := getattr(event, event.WhichOneof("body"))).DESCRIPTOR.fields_by_name
         for leg in body.postings.legs

@@ -68,7 +68,7 @@ def lose(events: list[events_pb.Event]) -> None:
 
 
 def hide(events: list[events_pb.Event]) -> None:
-    next(leg for leg in completed(events).legs if leg.account == types_pb2.ACCOUNT_COURIER).rule = ""
+    next(leg for leg in completed(events).legs if leg.account == types_pb2.ACCOUNT_COURIER).ClearField("why")
 
 
 def convert(events: list[events_pb.Event]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
+from dispatcher.core.reasons import why_of
 from dispatcher.measures.accumulators import on
 from dispatcher.measures.declaration import Family, Samples, Value, counter, each, measure
 from dispatcher.measures.reading import Reading
@@ -54,11 +55,11 @@ def rating_has_reason(rating: rating_pb.Rating) -> bool:
     """Return whether a counted rating has its stars and the new score, or an excluded one its cause."""
     if not rating.decision_id:
         return False
-    return bool(rating.excluded_because if rating.cause else rating.counted_stars and rating.score_after)
+    return bool(why_of(rating) if rating.cause else rating.counted_stars and rating.score_after)
 
 
 def standing_has_reason(change: rating_pb.StandingChange) -> bool:
-    return bool(change.policy_version) and bool(change.reason or (change.rule and change.cause))
+    return bool(change.policy_version) and bool(why_of(change) or (change.rule and change.cause))
 
 
 # --- Counts
@@ -115,7 +116,7 @@ class Decisions:
     def add_early_end(self, body: events_pb.JobCancelled | events_pb.JobFailed, records: Records) -> None:
         """Count the decision on fault, fee and compensation."""
         if body.decision_id:
-            self.add("price", "rule", bool(body.policy_version and body.fault_reason), records)
+            self.add("price", "rule", bool(body.policy_version and why_of(body)), records)
 
     @on("change_quoted", "change_answered")
     def add_change(self, body: events_pb.ChangeQuoted | events_pb.ChangeAnswered, records: Records) -> None:

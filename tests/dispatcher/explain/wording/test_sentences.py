@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from string import Formatter
 
 import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.messages import contained, value_names
+from dispatcher.core.reasons import Value, money_value, nested, reason, why_of
 from dispatcher.core.times import SECOND
 from dispatcher.explain import sentences
 from dispatcher.explain.decisions import explain
@@ -17,14 +18,19 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.wording import CATALOGUE
-from dispatcher.explain.wording.logged_texts import FORMS, reworded
-from dispatcher.languages import ENGLISH
-from dispatcher.languages.quantities import quantity
+from dispatcher.languages import ENGLISH, quantities
+from dispatcher.languages.reasons import sentence, sentence_of, with_sentences
+from dispatcher.market.rounds.plan_checks import PlanViolation
 from dispatcher.money import floors
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.filters import plan_check
+from matching.filters.checks import Constraint
+from matching.filters.registry import FILTERS, Capacity
 from tests.support.kit import Bench
+from tests.support.logs import busy_events
 from tests.support.translations import check_translated
 
 GERMAN = CATALOGUE.language("de")
@@ -36,20 +42,22 @@ def plain(text: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("english", "german"),
+    ("write", "values", "english", "german"),
     [
-        ("-€1,240.50", "-1.240,50 €"),
-        ("$0.583", "0,583 $"),
-        ("CA$3.00", "3,00 CA$"),
-        ("KWD1.250", "1,250 KWD"),
-        ("¥500", "500 ¥"),
-        ("4.72 km", "4,72 km"),
-        ("12.5 %", "12,5 %"),
-        ("2 h 5 min 3 s", "2 h 5 min 3 s"),
+        (quantities.amount, (-124_050, "EUR"), "-€1,240.50", "-1.240,50 €"),
+        (quantities.rate, (58_300, "USD"), "$0.583", "0,583 $"),
+        (quantities.rate, (1_500, "JPY"), "¥1.5", "1,5 ¥"),
+        (quantities.amount, (300, "CAD"), "CA$3.00", "3,00 CA$"),
+        (quantities.amount, (1250, "KWD"), "KWD1.250", "1,250 KWD"),
+        (quantities.amount, (500, "JPY"), "¥500", "500 ¥"),
+        (quantities.exact_km, (4720,), "4.72 km", "4,72 km"),
+        (quantities.exact_km, (10_000,), "10 km", "10 km"),
+        (quantities.distance, (4720,), "4.7 km", "4,7 km"),
+        (quantities.percent, (12.5,), "12.5 %", "12,5 %"),
     ],
 )
-def test_a_quantity_keeps_all_its_digits(english: str, german: str) -> None:
-    assert plain(quantity(english, GERMAN)) == german
+def test_a_quantity_keeps_all_its_digits(write, values: tuple[object, ...], english: str, german: str) -> None:
+    assert (write(*values, ENGLISH), plain(write(*values, GERMAN))) == (english, german)
 
 
 def test_the_arithmetic_of_a_guarantee_is_translated_with_its_inner_parts() -> None:
@@ -58,21 +66,42 @@ def test_the_arithmetic_of_a_guarantee_is_translated_with_its_inner_parts() -> N
     )
     line = floors.job(rule, 4720, 610 * SECOND, 300, "USD")
     assert line is not None
-    assert plain(reworded(line.rule, GERMAN)) == (
+    assert plain(sentence_of(line, GERMAN)) == (
         "Garantie pro Fahrt: (1,36 $/Meile × 2,933 Meilen + 0,583 $/min × 10 min 10 s) / 58 % Auslastung, "
         "mindestens 5,00 $ − 3,00 $ bereits verdient"
     )
 
 
-@pytest.mark.parametrize("form", FORMS)
-def test_no_form_of_a_logged_text_hides_a_later_one(form: str) -> None:
-    names = [name for _text, name, _format, _conversion in Formatter().parse(form) if name]
-    values = {name: "x" if name in ("rule", "word", "name") else str(place) for place, name in enumerate(names)}
-    assert reworded(form.format_map(values), GERMAN) == GERMAN.gettext(form, **values)
+def test_a_text_on_the_log_stays_as_it_is_also_within_a_reason() -> None:
+    line = types_pb.PriceLine(rule="minimum $2.50 {kind}")
+    assert sentence_of(line, GERMAN) == line.rule
+    limited = reason(types_pb.REASON_CODE_AT_LEAST, nested(why_of(line)), money_value(500, "USD"))
+    assert plain(sentence(limited, GERMAN)) == "minimum $2.50 {kind}, mindestens 5,00 $"
 
 
-def test_a_logged_text_of_an_unknown_form_stays_as_it_is() -> None:
-    assert reworded("one of $2.50 {kind}", GERMAN) == "one of $2.50 {kind}"
+def test_a_reason_of_a_newer_version_has_question_marks() -> None:
+    assert sentence(types_pb.Reason(code=9999)) == "?"
+    assert sentence(reason(types_pb.REASON_CODE_DISTANCE, Value())) == "? × ?/km"
+
+
+def test_each_constraint_of_a_plan_has_a_reason_with_its_sentence() -> None:
+    members = [*vars(plan_check).values(), *(one for kind in FILTERS.values() for one in vars(kind).values())]
+    constraints = [*Capacity.constraints, *(one for one in members if isinstance(one, Constraint))]
+    for name, text in constraints:
+        assert sentence(PlanViolation(name, "j", 12.0).why_with_job) == f"j: {text.format(amount=12.0)}"
+    codes = {name for name in value_names(types_pb.ReasonCode).values() if name.startswith("breaks_")}
+    assert codes == {f"breaks_{name}" for name, _text in constraints}
+
+
+def test_the_log_holds_reasons_and_readers_get_only_their_sentences() -> None:
+    log = busy_events()
+    for kind in (types_pb.PriceLine, types_pb.Posting):
+        logged = [one for event in log for one in contained(event, kind) if why_of(one)]
+        shown = [one for event in log for one in contained(with_sentences(event), kind) if why_of(one)]
+        assert logged
+        assert not any(one.rule for one in logged)
+        assert [one.rule for one in shown] == [sentence(one.why) for one in logged]
+    assert not any(list(contained(with_sentences(event), types_pb.Reason)) for event in log)
 
 
 def test_what_a_reviewer_wrote_stays_as_it_is() -> None:
@@ -80,6 +109,7 @@ def test_what_a_reviewer_wrote_stays_as_it_is() -> None:
     rating = rating_pb.Rating(job_id="j", stars=1, cause=policy_pb.EXCLUSION_CAUSE_REVIEW, excluded_because=written)
     assert sentences.rating(rating, GERMAN).endswith(f"zählt nicht: „{written}“.")
     rating.cause = policy_pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
+    rating.why.CopyFrom(reason(types_pb.REASON_CODE_LATE_ASSIGNMENT, Value(count=90)))
     assert sentences.rating(rating, GERMAN).endswith("Der Auftrag hat 90 s auf einen Kurier gewartet.")
 
 

@@ -8,6 +8,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, RequestReused, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
@@ -228,7 +229,7 @@ def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> No
     bench.do(commands.GoOffline(courier_id="bo"))
     top_up = bench.log[-1].courier_offline.top_up
     assert top_up.minor_units == 2100
-    assert top_up.rule == "hourly guarantee: $21.00/h × 1 h online − $0.00 earned"
+    assert sentence_of(top_up) == "hourly guarantee: $21.00/h × 1 h online − $0.00 earned"
 
 
 def test_a_repeated_request_changes_nothing_and_a_reused_id_is_refused() -> None:

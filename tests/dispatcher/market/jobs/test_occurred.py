@@ -14,6 +14,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.log.projections import Rows
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
@@ -288,7 +289,7 @@ def test_a_no_show_counts_the_wait_by_the_reported_times() -> None:
     job = bench.job()
     assert (bench.state(), job.fault) == ("CANCELLED", job_pb2.FAULT_CLIENT)
     assert micros(job.end_time) == start + 400 * SECOND
-    assert "waited 5 min" in job.fault_reason
+    assert "waited 5 min" in sentence_of(job)
 
 
 def test_tips_and_ratings_are_possible_after_the_report() -> None:

@@ -7,6 +7,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import LAST
 from gig.v1 import job_pb2, types_pb2
@@ -73,7 +74,7 @@ def test_a_tariff_can_charge_and_pay_for_each_stop() -> None:
     job = Bench(chosen).place(**RIDE)
     for price, amount in ((job.fare, 300), (job.pay, 200)):
         (line,) = [line for line in price.lines if line.kind == types_pb2.PRICE_LINE_KIND_STOPS]
-        assert (line.minor_units, line.rule.partition(" × ")[0]) == (amount, "2 stops")
+        assert (line.minor_units, sentence_of(line).partition(" × ")[0]) == (amount, "2 stops")
 
 
 def test_one_failed_stop_does_not_end_the_job() -> None:

@@ -9,6 +9,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
+from dispatcher.languages.reasons import sentence_of, with_sentences
 from dispatcher.market import queries
 from gig.v1 import job_pb2, policy_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb
@@ -72,7 +73,7 @@ def test_a_plan_that_breaks_constraints_needs_their_acceptance_by_name() -> None
     names = refused.value.metadata["constraints"].split(", ")
     assert "reach" in names
     event = assign(bench, accepted=frozenset(names))[0]
-    assert any("too long" in text for text in event.operator_acted.intervention.accepted_violations)
+    assert any("too long" in text for text in with_sentences(event).operator_acted.intervention.accepted_violations)
 
 
 def test_no_operator_can_overload_a_vehicle() -> None:
@@ -110,7 +111,7 @@ def test_an_unassigned_job_waits_again_and_the_courier_is_not_at_fault() -> None
     events = bench.do(commands.UnassignJob(**BY, job_id="job"))
     assert (bench.state(), bench.courier_state()) == ("QUEUED", "FREE")
     released = next(event.job_released for event in events if event.HasField("job_released"))
-    assert (released.fault, released.fault_reason) == (job_pb2.FAULT_NOBODY, "an operator decided it")
+    assert (released.fault, sentence_of(released)) == (job_pb2.FAULT_NOBODY, "an operator decided it")
 
 
 def test_a_job_on_board_cannot_change_its_courier() -> None:

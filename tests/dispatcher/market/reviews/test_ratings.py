@@ -8,6 +8,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, NotYours, WrongState
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -97,7 +98,7 @@ def test_a_tag_that_names_a_cause_outside_the_workers_control_excludes_the_ratin
     before = score(bench)
     rating = rate(bench, 1, tags=(tag,))
     assert (rating.cause, score(bench)) == (cause, before)
-    assert tag in rating.excluded_because
+    assert tag in sentence_of(rating)
     assert rating.decision_id.rpartition("-")[0] == "test"
 
 
@@ -113,7 +114,7 @@ def test_a_late_kitchen_excludes_the_rating_without_a_tag() -> None:
     bench.progress("COMPLETED")
     rating = rate(bench, 2)
     assert rating.cause == policy_pb.EXCLUSION_CAUSE_LATE_PREPARATION
-    assert "700 s" in rating.excluded_because
+    assert "700 s" in sentence_of(rating)
 
 
 def complete_by_new_courier(bench: Bench) -> None:
@@ -140,7 +141,7 @@ def test_an_outage_before_a_scheduled_job_does_not_exclude_the_rating() -> None:
     bench.take(bench.market.resuming(bench.now, secret=b""))
     bench.wait(82_800)
     complete_by_new_courier(bench)
-    assert rate(bench, 3).excluded_because == ""
+    assert sentence_of(rate(bench, 3)) == ""
 
 
 def test_an_outage_during_the_job_excludes_the_rating() -> None:
@@ -153,7 +154,7 @@ def test_an_outage_during_the_job_excludes_the_rating() -> None:
     bench.progress("COMPLETED")
     rating = rate(bench, 1)
     assert rating.cause == policy_pb.EXCLUSION_CAUSE_APP_FAULT
-    assert "away for 90 s" in rating.excluded_because
+    assert "away for 90 s" in sentence_of(rating)
     bench.serve("after")
     assert rate(bench, 1, job_id="after").cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
     assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()

@@ -7,6 +7,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.times import micros, span, timestamp
+from dispatcher.languages.reasons import sentence
 from dispatcher.market import PositionDelta, queries
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.market import Rounds
@@ -179,7 +180,7 @@ def test_a_plan_check_lists_each_violated_constraint_with_its_amount() -> None:
     checked = checked_plan(bench, "bo", proposed)
     found = {(violation.constraint, violation.job_id): violation for violation in checked.broken}
     assert found["ride", "ann's"].amount > 60
-    assert all("ann's" in v.sentence or "cy's" in v.sentence for v in checked.broken)
+    assert all("ann's" in sentence(v.why_with_job) or "cy's" in sentence(v.why_with_job) for v in checked.broken)
     assert [micros(stop.expected_time) for stop in checked.stops] == sorted(
         micros(s.expected_time) for s in checked.stops
     )

@@ -24,6 +24,7 @@ def test_each_paid_job_has_one_task_also_if_the_courier_never_held_it(
         "review_id": "",
         "currency_code": "USD",
         "rule": "",
+        "why": b"",
     }
     kind = types_pb2.PRICE_LINE_KIND_CANCELLATION
     lines = [PayLine(job_id=job_id, minor_units=amount, kind=kind, **line) for job_id, amount in paid]

@@ -1,0 +1,76 @@
+"""Build the reasons that events hold: codes with values. ``dispatcher.languages.reasons`` turns them into sentences.
+
+A record has its reason in the field ``why``, beside a text field. On the log, the text field holds only the words of
+people, the names of plug-ins, and the sentences that commit b5c4de13 wrote.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Any, TypeAlias
+
+from dispatcher.core.complete import complete
+from dispatcher.core.messages import Record, descriptor_of, fields_below
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1.types_pb2 import Reason, ReasonCode, ReasonValue
+
+Value: TypeAlias = ReasonValue
+# A reason, or a text that stays as it is.
+Why: TypeAlias = Reason | str
+
+# The text field beside ``why``, by the name of the message.
+TEXT_FIELDS = complete(
+    {
+        "PriceLine": "rule",
+        "Posting": "rule",
+        "StatementLine": "rule",
+        "JobSurge": "rule",
+        "Job": "fault_reason",
+        "JobCancelled": "fault_reason",
+        "JobReleased": "fault_reason",
+        "JobFailed": "fault_reason",
+        "OfferAnswered": "reason",
+        "Rating": "excluded_because",
+        "StandingChange": "reason",
+        "Intervention": "accepted_violations",
+    },
+    {
+        field.containing_type.name
+        for field in fields_below(descriptor_of(events_pb.Event), descriptor_of(pay_pb.StatementLine))
+        if field.name == "why" and field.containing_type is not None
+    },
+    "text fields that show the sentence of a reason",
+)
+
+
+def reason(code: ReasonCode, *values: Value) -> Reason:
+    """Return a reason. ``values``: in the order in which its English sentence uses them."""
+    return Reason(code=code, values=values)
+
+
+@lru_cache(maxsize=4096)  # policies have few different rates
+def money_value(minor_units: int, currency_code: str) -> Value:
+    """Return an amount of money as a value. Do not change the result."""
+    return Value(minor_units=minor_units, currency_code=currency_code)
+
+
+def nested(why: Why) -> Value:
+    """Return a reason as a value of another one."""
+    return Value(name=why) if isinstance(why, str) else Value(reason=why)
+
+
+def why_of(record: Any) -> Why:
+    """Return the reason of a record, or else its text, which can be empty."""
+    why: Why = record.why if record.why.code else getattr(record, TEXT_FIELDS[record.DESCRIPTOR.name])
+    return why
+
+
+def with_why(record: Record, why: Why) -> Record:
+    """Give a reason or a text to a record that has neither, and return the record."""
+    holder: Any = record
+    if isinstance(why, Reason):
+        holder.why.CopyFrom(why)
+    elif why:
+        setattr(holder, TEXT_FIELDS[holder.DESCRIPTOR.name], why)
+    return record
