@@ -3,7 +3,7 @@
 # The commands of this package in the list of `gig --help`, which imports none of them.
 # A star marks those that import libraries of the extra `research`.
 COMMAND_HELP = {
-    "behaviour": "Show or fit models of how couriers and clients act. *",
+    "behaviour": "Show the models of how couriers and clients act. *",
     "bench": "Run benchmarks on this machine. *",
     "calibrate": "Fit tariffs and the fleet to a trace, and show the error. *",
     "cluster": "See a cluster's processes, move markets, or play a demo.",

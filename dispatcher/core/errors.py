@@ -181,8 +181,7 @@ class ClientLimitReached(DispatchError):
     """A client has reached the limit ``name`` of ClientLimits. Repeating the call at once does not help."""
 
     def __init__(self, reason: str, message: str, client_id: str, name: str, limit: int) -> None:
-        command = f"gig limits set {client_id} --{name.replace('_', '-')} NUMBER"
-        text = f"{message}, or ask an operator to raise it with: {command}"
+        text = f"{message}, or ask an operator to raise the limit {name} of {client_id} at the desk"
         super().__init__(reason, text, limit_name=name, limit=str(limit))
 
 

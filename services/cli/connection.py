@@ -4,25 +4,30 @@ from __future__ import annotations
 
 import getpass
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
+from functools import partial
 from typing import Annotated
 
 import typer
 
 from services.calls.caller import ALL_MARKETS
+from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.server.token import issuer_of
 from services.client import CallError, InvalidRequest, NotAuthenticated, OperatorClient, Retries, Server, Unavailable
 from services.runtime.settings import Settings
 
-# The default of --target, which stands for the address in the settings.
-ADDRESS = ""
 # Wall seconds until a call without a response fails.
 CALL_LIMIT_S = 10.0
 
+Operator = Annotated[
+    str,
+    typer.Option(
+        help="Your id, which the log records. Most changes need it, or --token.", show_default="your login name"
+    ),
+]
 Target = Annotated[
     str,
     typer.Option(
@@ -36,8 +41,8 @@ Token = Annotated[
 
 # The option that sets a field of a request, and all fields below it.
 OPTIONS = {
-    **{name: f"--{name}" for name in ("reason", "reference", "level", "delay")},
-    **dict.fromkeys(("minor_units", "refund_minor_units", "adjustment.minor_units"), "--amount"),
+    **{name: f"--{name}" for name in ("reason", "reference", "delay")},
+    **dict.fromkeys(("refund_minor_units", "adjustment.minor_units"), "--amount"),
     "adjustment.corrected_decision_id": "--corrects",
     "adjustment.job_id": "--job",
     "assignment.accepted_violations": "--accept",
@@ -46,7 +51,6 @@ OPTIONS = {
     "change.number": "--number",
     "change.place": "--pickup, --stop or --dropoff",
     "change.place.label": "--label",
-    "compensation_minor_units": "--compensation",
     "completion.nobody_there": "--nobody-there",
     "completion.occurred_time": "--at",
     "completion.step": "--step",
@@ -65,12 +69,9 @@ OPTIONS = {
     "operator_id": "--operator",
     "ready_time": "--at",
     "reporter_id": "--operator",
-    "reviewer_id": "--reviewer",
     "selection.courier_id": "--of-courier",
     "selection.text": "--text",
     "selection.zone": "--zone",
-    "statement": "--reason",
-    "until_time": "--until",
 }
 
 
@@ -82,36 +83,39 @@ def in_command_terms(error: str) -> str:
         return OPTIONS.get(max(known, key=len, default=""), field[0])
 
     error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", option, error)
-    error = re.sub(r"(--(?:amount|compensation): must be at most) \d+ \((.+?)\)", r"\1 \2", error)
+    error = re.sub(r"(--amount: must be at most) \d+ \((.+?)\)", r"\1 \2", error)
     error = re.sub(r"^gig-market: (.*) in the metadata", r"--market: \1", error)
     return error.replace("Set a delay", "Set a --delay")
 
 
 @dataclass(frozen=True, slots=True)
 class RunningServer:
-    """A running server. ``token``: the user's token; None to sign a token with the development key."""
+    """A running server, and who calls it. The fields are the options of ``with_server``."""
 
-    target: str
-    token: str | None
-    authorities: Path | None
     settings: Settings
-
-    def author(self, person_id: str, option: str = "--operator") -> str:
-        """Return the id from the option that names who makes a change. It may be empty only if a token names them."""
-        if not person_id and not self.token:
-            fail(f"{option} is required: give your id, or set --token", USAGE)
-        return person_id
+    operator: Operator = ""
+    target: Target = ""
+    token: Token = None
+    tls_ca: options.TlsCa = None
 
     @contextmanager
-    def client(self, role: str, person_id: str) -> Iterator[OperatorClient]:
-        """Yield a client of the server. A failed call ends the command."""
+    def client(self, role: str = "", *, changes: bool = False, names_options: bool = True) -> Iterator[OperatorClient]:
+        """Yield a client of the server. A failed call ends the command.
+
+        ``role``: by default that of the token, or operator. ``changes``: whether the user must say who they are.
+        ``names_options``: whether errors name options in place of the request's fields.
+        """
+        if changes and not self.operator and not self.token:
+            fail("--operator is required: give your id, or set --token", USAGE)
         # A token says who calls.
-        person_id = person_id or ("" if self.token else getpass.getuser())
-        token = self.token or issuer_of(None, self.settings).token(role, person_id, CALL_LIMIT_S, [ALL_MARKETS])
+        person_id = self.operator or ("" if self.token else getpass.getuser())
+        token = self.token or partial(
+            issuer_of(None, self.settings).token, role or "operator", person_id, CALL_LIMIT_S, [ALL_MARKETS]
+        )
         # Do not retry, so that the command fails at once if no server responds.
         retries = Retries(limit_s=CALL_LIMIT_S, codes=frozenset())
         target = self.target or self.settings.target
-        server = Server(target, market=self.settings.named_market, tls=self.authorities or False, retries=retries)
+        server = Server(target, self.settings.named_market, tls=self.tls_ca or False, retries=retries, role=role)
         try:
             with OperatorClient(server, person_id, token) as client:
                 yield client
@@ -122,7 +126,8 @@ class RunningServer:
         except NotAuthenticated as error:
             fail(f"{error}; {self._origin_of_token()}", USAGE)
         except CallError as error:
-            fail(in_command_terms(error.message), USAGE if isinstance(error, InvalidRequest) else FAILED)
+            text = in_command_terms(error.message) if names_options else error.message
+            fail(text, USAGE if isinstance(error, InvalidRequest) else FAILED)
 
     def _origin_of_token(self) -> str:
         """Return where the refused token came from, and how to use another one."""
@@ -130,3 +135,10 @@ class RunningServer:
             return "the token came from --token or GIG_TOKEN"
         key = f"the token was signed with the development key in {self.settings.data_dir}"
         return f"{key}: set --data-dir to the server's, or set --token"
+
+
+def with_server(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the options that find and call a server, in place of its parameter ``server``."""
+    texts = {"market": "Id of the market, if the server has several."}
+    with_settings = options.with_settings("data_dir", "market", texts=texts, without_default=("market",))
+    return with_settings(options.with_options("server", RunningServer, command))

@@ -6,7 +6,7 @@ The module of a command is imported only when the command or its help is needed.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
 from importlib import import_module
@@ -57,70 +57,6 @@ def missing_extra_reported() -> Iterator[None]:
         )
 
 
-# --- Lazy commands
-
-
-class LazyCommand(TyperCommand):
-    """A command that is not imported yet.
-
-    ``line``: its help text in the list of commands. ``panel``: the title of its section in that list.
-    """
-
-    def __init__(self, entry: EntryPoint, line: str, panel: str) -> None:
-        super().__init__(entry.name, help=line, rich_help_panel=panel)
-        self._entry = entry
-
-    def load(self) -> Any:
-        """Import and return the command, which may be a group."""
-        parent = typer.Typer(add_completion=False, rich_markup_mode="markdown")
-        parent.callback()(lambda: None)  # with a callback, Typer makes a group even for a single command
-        code = self._entry.load()
-        if isinstance(code, typer.Typer):
-            parent.add_typer(code, name=self._entry.name)
-        else:
-            parent.command(name=self._entry.name)(code)
-        group: Any = typer.main.get_command(parent)
-        return group.commands[self._entry.name]
-
-
-class LazyGroup(TyperGroup):
-    """A group that loads each command when it is needed."""
-
-    def __init__(self, lazy_commands: Iterable[LazyCommand], **attributes: Any) -> None:
-        super().__init__(**attributes)
-        for command in lazy_commands:
-            self.add_command(command)
-
-    def get_command(self, ctx: Any, cmd_name: str) -> Any:
-        command = super().get_command(ctx, cmd_name)
-        if isinstance(command, LazyCommand):
-            command = self.commands[cmd_name] = command.load()
-        return command
-
-    def format_help(self, ctx: Any, formatter: Any) -> None:
-        """Write the list of commands without importing them."""
-        listing = TyperGroup(
-            name=self.name,
-            help=self.help,
-            params=self.params,
-            commands=dict(self.commands),
-            rich_markup_mode=self.rich_markup_mode,
-        )
-        listing.format_help(ctx, formatter)
-
-    def invoke(self, ctx: Any) -> Any:
-        with missing_extra_reported():
-            try:
-                return super().invoke(ctx)
-            except typer.BadParameter as error:
-                error.message = error.message.removeprefix("Value error, ")  # from Pydantic, which Typer uses
-                raise
-            except UnicodeEncodeError as error:
-                if error.encoding != "utf-8":
-                    raise
-                fail(f"{error.object!a} is not valid UTF-8: check the encoding of your terminal", USAGE)
-
-
 # --- The commands
 
 # Entry points of this group add commands. The top-level package of such a command may hold COMMAND_HELP, a dictionary
@@ -133,6 +69,7 @@ COMMANDS = {
     "edge": ("services.cli.server.cluster:edge", "Run an edge of a cluster, which accepts the calls of apps."),
     "worker": ("services.cli.server.cluster:worker", "Run a worker of a cluster, which serves markets."),
     "token": ("services.cli.server.token:token", "Issue an access token for an app or a person."),
+    "call": ("services.cli.operate.call:call", "Call any method of the API with JSON, or describe it."),
     "contract": ("services.cli.data.contract:contract_app", "Export the API's definition for other languages."),
     "config": ("services.cli.server.serve:config", "Show the settings of `gig serve` and where each comes from."),
     "backup": ("services.cli.server.backup:backup", "Back up a market, also while it runs."),
@@ -154,57 +91,88 @@ COMMANDS = {
         "services.cli.operate.couriers:courier_app",
         "Find, admit, pay and notify couriers, and end shifts.",
     ),
-    "account": ("services.cli.operate.accounts:account_app", "List open accounts, and settle or release them."),
-    "review": ("services.cli.operate.review:review_app", "List, open, claim and decide reviews."),
-    "attention": ("services.cli.operate.attention:attention", "List what needs an operator's attention."),
-    "forecast": ("services.cli.operate.forecast:forecast", "Forecast a week's jobs, and the couriers they need."),
     "month": ("services.cli.operate.months:month_app", "Show, export or settle a month."),
-    "tariff": ("services.cli.operate.tariffs:tariff_app", "Show, set or reset the tariff of a client."),
-    "limits": ("services.cli.operate.limits:limits_app", "Show, raise or reset the limits of a client."),
-    "invite": ("services.cli.operate.access:invite", "Print a link and a QR code that sign one device in."),
-    "profile": ("services.cli.operate.people:profile", "Show or set a person's name, phone and usual pickup."),
-    "devices": ("services.cli.operate.access:devices", "List a person's devices and open invitations."),
-    "sign-out": ("services.cli.operate.access:sign_out", "Sign out a person or one of their devices."),
-    "address": ("services.cli.operate.addresses:address_app", "Search addresses, and name positions."),
+    "invite": ("services.cli.operate.invite:invite", "Print a link and a QR code that sign one device in."),
     "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
     "travel": ("services.cli.data.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
-    "zones": ("services.cli.operate.zones:zones_app", "Check zone documents, and pause new jobs in a zone."),
+    "zones": ("services.cli.operate.zones:zones_app", "Check and repair zone documents."),
 }
-# The list of commands, grouped by who needs them. Commands of other packages follow under OTHER_PANEL.
-PANELS = {
-    "Try it": ("demo",),
-    "Run a server": ("init", "serve", "config", "keys", "backup", "restore", "log", "observe", "postgres"),
-    "Run a cluster": ("edge", "worker", "cluster", "nats"),
-    "Operate a market": (
-        *("attention", "job", "courier", "month", "account", "tariff", "limits"),
-        *("review", "invite", "profile", "devices", "sign-out"),
-        *("forecast", "policy", "zones", "address", "travel", "ledger"),
+# The list of commands, grouped by who needs them. Commands of other packages follow under OTHER_READERS.
+READERS = {
+    "For operators": ("demo", "init", "invite", "job", "courier", "month", "policy", "zones", "report", "call"),
+    "For administrators": (
+        *("serve", "config", "keys", "travel", "backup", "restore", "log", "ledger", "observe", "postgres"),
+        *("edge", "worker", "cluster", "nats"),
     ),
-    "Build apps": ("token", "contract", "webhooks", "feed"),
-    "Analyse a market or a platform": ("measures", "report", "tables", "worker-data"),
-    "Research policies": ("replay", "counterfactual", "sweep", "calibrate", "trace", "behaviour"),
-    "Test and measure": ("load", "bench"),
+    "For developers of apps": ("token", "contract", "webhooks", "feed"),
+    "For analysts, researchers and workers (* needs the extra `research`)": (
+        *("measures", "tables", "worker-data"),
+        *("replay", "counterfactual", "sweep", "calibrate", "trace", "behaviour", "load", "bench"),
+    ),
 }
-OTHER_PANEL = "Other commands"
-HELP = """Dispatch for on-demand work: match jobs to couriers, price and pay them, and explain every decision.
-
-Start with `gig demo` (a simulated city), `gig init` (your own market) or `gig replay` (a recorded day).
-
-Commands marked with * need the extra `research`.
+OTHER_READERS = "Other commands"
+HEADER = """Usage: gig COMMAND [--help], or gig --version
+Dispatch for on-demand work. Start with `gig demo`, `gig init` or `gig replay`.
 """
 
 
-class Commands(LazyGroup):
-    """The group of all commands."""
+class LazyCommand(TyperCommand):
+    """A command that is not imported yet. ``line``: its help text in the list of commands."""
+
+    def __init__(self, entry: EntryPoint, line: str) -> None:
+        super().__init__(entry.name, help=line)
+        self._entry = entry
+
+    def load(self) -> Any:
+        """Import and return the command, which may be a group."""
+        parent = typer.Typer(add_completion=False, rich_markup_mode="markdown")
+        parent.callback()(lambda: None)  # with a callback, Typer makes a group even for a single command
+        code = self._entry.load()
+        if isinstance(code, typer.Typer):
+            parent.add_typer(code, name=self._entry.name)
+        else:
+            parent.command(name=self._entry.name)(code)
+        group: Any = typer.main.get_command(parent)
+        return group.commands[self._entry.name]
+
+
+class Commands(TyperGroup):
+    """The group of all commands, which loads each one when it is needed."""
 
     def __init__(self, **attributes: Any) -> None:
-        super().__init__(_commands(), **attributes)
+        super().__init__(**attributes)
+        self.commands = dict(_commands())
+
+    def get_command(self, ctx: Any, cmd_name: str) -> Any:
+        command = super().get_command(ctx, cmd_name)
+        if isinstance(command, LazyCommand):
+            command = self.commands[cmd_name] = command.load()
+        return command
+
+    def format_help(self, _ctx: Any, formatter: Any) -> None:
+        """Write the list of commands without importing them, on one screen."""
+        lines = {name: command.help for name, command in _commands().items()}
+        others = sorted(set(lines).difference(*READERS.values()))
+        formatter.write(HEADER)
+        for reader, names in (READERS | {OTHER_READERS: others}).items():
+            if rows := [f"  {name:<15} {lines[name]}\n" for name in names if name in lines]:
+                formatter.write(f"\n{typer.style(reader, bold=True)}\n{''.join(rows)}")
+
+    def invoke(self, ctx: Any) -> Any:
+        with missing_extra_reported():
+            try:
+                return super().invoke(ctx)
+            except typer.BadParameter as error:
+                error.message = error.message.removeprefix("Value error, ")  # from Pydantic, which Typer uses
+                raise
+            except UnicodeEncodeError as error:
+                if error.encoding != "utf-8":
+                    raise
+                fail(f"{error.object!a} is not valid UTF-8: check the encoding of your terminal", USAGE)
 
 
 def app() -> typer.Typer:
-    cli = typer.Typer(
-        cls=Commands, help=HELP, no_args_is_help=True, add_completion=False, pretty_exceptions_enable=False
-    )
+    cli = typer.Typer(cls=Commands, no_args_is_help=True, add_completion=False, pretty_exceptions_enable=False)
     cli.callback()(_start)
     return cli
 
@@ -231,12 +199,10 @@ def _start(_version: Version = False) -> None:
 
 
 @cache
-def _commands() -> tuple[LazyCommand, ...]:
-    """Return every command in the order of the list. COMMANDS overrides entry points with the same name."""
-    found = {name: (EntryPoint(name, place, GROUP), line) for name, (place, line) in COMMANDS.items()}
+def _commands() -> dict[str, LazyCommand]:
+    """Return every command by name. COMMANDS overrides entry points with the same name."""
+    found = {name: LazyCommand(EntryPoint(name, place, GROUP), line) for name, (place, line) in COMMANDS.items()}
     for entry in entry_points(group=GROUP):
         package = import_module(entry.module.partition(".")[0])
-        found.setdefault(entry.name, (entry, getattr(package, "COMMAND_HELP", {}).get(entry.name, "")))
-    panel_of = {name: panel for panel, names in PANELS.items() for name in names if name in found}
-    panel_of |= {name: OTHER_PANEL for name in sorted(found) if name not in panel_of}
-    return tuple(LazyCommand(*found[name], panel) for name, panel in panel_of.items())
+        found.setdefault(entry.name, LazyCommand(entry, getattr(package, "COMMAND_HELP", {}).get(entry.name, "")))
+    return found

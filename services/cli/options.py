@@ -94,10 +94,20 @@ def with_stored_log(*more: str) -> Callable[[Callable[..., None]], Callable[...,
     return with_settings("database_url", "data_dir", "market", *more, texts=texts)
 
 
-def with_server() -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Give a command that calls a running server the options for the settings that it needs."""
-    texts = {"market": "Id of the market, if the server has several."}
-    return with_settings("data_dir", "market", texts=texts, without_default=("market",))
+def with_options(name: str, make: Callable[..., object], command: Callable[..., None]) -> Callable[..., None]:
+    """Return a command with the options of ``make`` in place of its parameter ``name``, which gets their result."""
+    own = dict(inspect.signature(command, eval_str=True).parameters)
+    del own[name]
+
+    @wraps(command)
+    def run(**arguments: Any) -> None:
+        details = {key: arguments.pop(key) for key in own}
+        command(**{name: make(**arguments)}, **details)
+
+    shared = inspect.signature(make, eval_str=True).parameters
+    parameters = [one.replace(kind=Parameter.KEYWORD_ONLY) for one in (*own.values(), *shared.values())]
+    run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]  # Typer reads it
+    return run
 
 
 def _option(name: str, kind_of_settings: type[Settings], text: str | None, *, has_default: bool) -> Any:

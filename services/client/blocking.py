@@ -130,6 +130,8 @@ P_co = TypeVar("P_co", bound=AsyncPerson, covariant=True)
 
 
 class _Client(BlockingClient[C_co]):
+    call = blocking(AsyncClient.call)
+    stream = iterating(AsyncClient.stream)
     policy = blocking(AsyncClient.policy)
     time_zone = blocking(AsyncClient.time_zone)
     zones = blocking(AsyncClient.zones)
@@ -249,7 +251,7 @@ class CourierClient(_Person[AsyncCourierClient]):
 
 
 class OperatorClient(_Client[AsyncOperatorClient]):
-    """Observes and governs a market. Reviewers use it to decide contests.
+    """Observes and governs a market. ``call`` reaches every method that has no shortcut here.
 
     Example::
 
@@ -262,39 +264,14 @@ class OperatorClient(_Client[AsyncOperatorClient]):
         super().__init__(partial(AsyncOperatorClient, server, operator_id, token))
 
     market = blocking(AsyncOperatorClient.market)
-    market_measures = blocking(AsyncOperatorClient.market_measures)
-    forecast = blocking(AsyncOperatorClient.forecast)
     attention = iterating(AsyncOperatorClient.attention)
     set_policy = blocking(AsyncOperatorClient.set_policy)
-    set_zones = blocking(AsyncOperatorClient.set_zones)
-    block = blocking(AsyncOperatorClient.block)
-    quote_for = blocking(AsyncOperatorClient.quote_for)
-    place_for = blocking(AsyncOperatorClient.place_for)
-    import_jobs = iterating(AsyncOperatorClient.import_jobs)
     intervene = blocking(AsyncOperatorClient.intervene)
-    report_ready = blocking(AsyncOperatorClient.report_ready)
-    open_accounts = iterating(AsyncOperatorClient.open_accounts)
-    account = blocking(AsyncOperatorClient.account)
-    settle_account = blocking(AsyncOperatorClient.settle_account)
     month = blocking(AsyncOperatorClient.month)
-    month_lines = iterating(AsyncOperatorClient.month_lines)
     export_month = blocking(AsyncOperatorClient.export_month)
     settle_month = blocking(AsyncOperatorClient.settle_month)
-    client_tariff = blocking(AsyncOperatorClient.client_tariff)
-    set_client_tariff = blocking(AsyncOperatorClient.set_client_tariff)
-    admit = blocking(AsyncOperatorClient.admit)
-    suspend_admission = blocking(AsyncOperatorClient.suspend_admission)
-    pause_intake = blocking(AsyncOperatorClient.pause_intake)
-    resume_intake = blocking(AsyncOperatorClient.resume_intake)
     invite = blocking(AsyncOperatorClient.invite)
     profile = blocking(AsyncOperatorClient.profile)
-    profiles = iterating(AsyncOperatorClient.profiles)
-    set_profile = blocking(AsyncOperatorClient.set_profile)
-    devices = blocking(AsyncOperatorClient.devices)
-    sign_out = blocking(AsyncOperatorClient.sign_out)
-    client_limits = blocking(AsyncOperatorClient.client_limits)
-    set_client_limits = blocking(AsyncOperatorClient.set_client_limits)
-    reset_client_limits = blocking(AsyncOperatorClient.reset_client_limits)
     find_jobs = iterating(AsyncOperatorClient.find_jobs)
     find_couriers = iterating(AsyncOperatorClient.find_couriers)
     history_of_job = iterating(AsyncOperatorClient.history_of_job)
@@ -302,19 +279,3 @@ class OperatorClient(_Client[AsyncOperatorClient]):
     courier = blocking(AsyncOperatorClient.courier)
     job = blocking(AsyncOperatorClient.job)
     tracking_link = blocking(AsyncOperatorClient.tracking_link)
-    route_of_job = blocking(AsyncOperatorClient.route_of_job)
-    route_of_courier = blocking(AsyncOperatorClient.route_of_courier)
-    jobs = iterating(AsyncOperatorClient.jobs)
-    watch = iterating(AsyncOperatorClient.watch)
-    explain_wait = blocking(AsyncOperatorClient.explain_wait)
-    explain_no_offer = blocking(AsyncOperatorClient.explain_no_offer)
-    decisions = iterating(AsyncOperatorClient.decisions)
-    statement = blocking(AsyncOperatorClient.statement)
-    measures = blocking(AsyncOperatorClient.measures)
-    score = blocking(AsyncOperatorClient.score)
-    ratings = iterating(AsyncOperatorClient.ratings)
-    standing = blocking(AsyncOperatorClient.standing)
-    reviews = iterating(AsyncOperatorClient.reviews)
-    open_review = blocking(AsyncOperatorClient.open_review)
-    claim_review = blocking(AsyncOperatorClient.claim_review)
-    decide_review = blocking(AsyncOperatorClient.decide_review)

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any, Protocol, TypeVar
 
 import grpc
+from google.protobuf import descriptor_pool
+from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
 
 from gig.v1 import access_service_pb2_grpc as access_rpc
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
@@ -25,6 +28,7 @@ from services.client.server import Credentials, Metadata, Server, Token
 
 # The server counts a longer page as several calls.
 PAGE_SIZE = 99
+SERVICES = ("Access", "Courier", "Job", "Operations", "Oversight", "Pay", "People", "Rating", "Transparency")
 
 
 class PageRequest(Protocol):
@@ -40,25 +44,25 @@ class Page(Protocol):
     next_page_token: str
 
 
-class DataChunk(Protocol):
-    """A part of a file."""
-
-    chunk: bytes
-
-
 Request = TypeVar("Request")
 Response = TypeVar("Response")
-Chunk = TypeVar("Chunk", bound=DataChunk)
 ListRequest = TypeVar("ListRequest", bound=PageRequest)
 ListPage = TypeVar("ListPage", bound=Page)
 Item = TypeVar("Item")
 
 
-def method_of(request: Any) -> str:
-    """Return the name of the method that a request belongs to: PlaceJob for PlaceJobRequest."""
-    assert isinstance(request, Message)
-    name: str = request.DESCRIPTOR.name
-    return name.removesuffix("Request")
+@cache
+def _methods() -> dict[str, MethodDescriptor]:
+    """Return the methods of the contract by the full name of their request."""
+    services = (descriptor_pool.Default().FindServiceByName(f"gig.v1.{name}Service") for name in SERVICES)
+    return {method.input_type.full_name: method for service in services for method in service.methods}
+
+
+def method_of(request: Any) -> MethodDescriptor:
+    """Return the method that a request belongs to: PlaceJob for PlaceJobRequest. Raises TypeError for other values."""
+    if not isinstance(request, Message) or request.DESCRIPTOR.full_name not in _methods():
+        raise TypeError(f"{type(request).__name__} is not the request of a method, as GetJobRequest is")
+    return _methods()[request.DESCRIPTOR.full_name]
 
 
 class Connection:
@@ -110,6 +114,16 @@ class Connection:
     def people(self) -> people_rpc.PeopleServiceAsyncStub:
         return people_rpc.PeopleServiceStub(self._channel)
 
+    def callable_for(self, request: Message, *, streams: bool = False) -> Any:
+        """Return the method of a request, as a stub has it. Raises TypeError unless it ``streams`` as stated."""
+        method = method_of(request)
+        if method.client_streaming or method.server_streaming != streams:
+            advice = "CourierClient" if method.client_streaming else "call()" if streams else "stream()"
+            raise TypeError(f"use {advice} for {method.name}")
+        make = self._channel.unary_stream if streams else self._channel.unary_unary
+        path = f"/{method.containing_service.full_name}/{method.name}"
+        return make(path, type(request).SerializeToString, GetMessageClass(method.output_type).FromString)
+
     async def call(
         self,
         method: grpc.aio.UnaryUnaryMultiCallable[Request, Response],
@@ -126,11 +140,13 @@ class Connection:
             retries or self.retries,
         )
 
-    async def download(self, method: grpc.aio.UnaryStreamMultiCallable[Request, Chunk], request: Request) -> bytes:
-        """Return the joined chunks of a stream. Begin again after a lost connection. Raises CallError."""
+    async def download(
+        self, method: grpc.aio.UnaryStreamMultiCallable[Request, Response], request: Request
+    ) -> list[Response]:
+        """Return all messages of a stream. Begin again after a lost connection. Raises CallError."""
 
-        async def attempt(_limit_s: float | None, metadata: Metadata) -> bytes:
-            return b"".join([part.chunk async for part in method(request, metadata=metadata)])
+        async def attempt(_limit_s: float | None, metadata: Metadata) -> list[Response]:
+            return [part async for part in method(request, metadata=metadata)]
 
         return await self._repeat(request, attempt, self.retries)
 
@@ -143,7 +159,7 @@ class Connection:
             try:
                 return await attempt(attempts.timeout_s(), metadata)
             except grpc.aio.AioRpcError as failure:
-                error = error_of(failure, method_of(request))
+                error = error_of(failure, method_of(request).name)
             await self.wait_after(error, attempts, metadata)
 
     async def watch(
@@ -170,9 +186,9 @@ class Connection:
                         yield item(response)
                 return
             except grpc.aio.AioRpcError as failure:
-                error = error_of(failure, method_of(request))
+                error = error_of(failure, method_of(request).name)
             except TimeoutError:
-                error = no_response(method_of(request))
+                error = no_response(method_of(request).name)
             finally:
                 call.cancel()
             await self.wait_after(error, attempts, metadata)

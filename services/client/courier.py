@@ -50,7 +50,7 @@ class AsyncCourierClient(AsyncPerson):
                     await courier.accept(event)
     """
 
-    _side = job_pb.ACTOR_COURIER
+    _role, _side = "courier", job_pb.ACTOR_COURIER
 
     def __init__(
         self,

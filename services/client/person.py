@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import AsyncGenerator, Collection
+from contextlib import aclosing
 from datetime import datetime
 from types import TracebackType
-from typing import ClassVar, Self
+from typing import Any, ClassVar, Self
 from zoneinfo import ZoneInfo
+
+from google.protobuf.message import Message
 
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import options_pb2 as options_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
-from services.client.connection import Connection
+from services.client.connection import Connection, method_of
 from services.client.errors import CallError
 from services.client.messages import (
     AnyDecision,
@@ -32,16 +37,58 @@ from services.client.server import Server, Token
 ME = "(me)"
 
 
+def _option(request: Message, extension: Any) -> Any:
+    """Return an option of the method that a request belongs to."""
+    return method_of(request).GetOptions().Extensions[extension]
+
+
 class AsyncClient:
     """The calls of one person. ``server``: its address, host:port, or a ``Server`` with more settings.
 
     ``person_id``: the person's id, or the subject of the token. An empty one stands for whomever the token names.
     """
 
+    # The role whose own id ``call`` fills in, unless the ``Server`` names one.
+    _role: ClassVar[str]
+
     def __init__(self, server: str | Server, person_id: str, token: Token) -> None:
         self._server = Server(server) if isinstance(server, str) else server
         self._person_id = person_id or ME
         self._connection = Connection(self._server, token)
+
+    async def call(self, request: Message) -> Any:
+        """Call the method that a request belongs to, and return its response. Raises CallError.
+
+        If the request lacks them, the call gets a new ``request_id``, and your id where you must name yourself.
+
+        Example::
+
+            status = operator.call(GetClientLimitsRequest(client_id="bakery")).status
+        """
+        return await self._connection.call(self._connection.callable_for(request), self._completed(request))
+
+    async def stream(self, request: Message) -> AsyncGenerator[Any, None]:
+        """Like ``call``, for a method that responds with a stream: yield each message."""
+        method, request = self._connection.callable_for(request, streams=True), self._completed(request)
+        if _option(request, options_pb.serving).begins_with_state:
+            async with aclosing(self._connection.watch(method, request, lambda response: response)) as responses:
+                async for response in responses:
+                    yield response
+        else:
+            for response in await self._connection.download(method, request):
+                yield response
+
+    def _completed(self, request: Message) -> Message:
+        """Return a copy of a request, with a request id and the caller's id where it needs and lacks them."""
+        access, role = _option(request, options_pb.access), self._server.role or self._role
+        usual = {"request_id": new_request_id()}
+        if f"ROLE_{role.upper()}" in map(options_pb.Role.Name, access.own):
+            usual[access.own_field or f"{role}_id"] = self._person_id
+        request = copy.deepcopy(request)
+        for name, value in usual.items():
+            if getattr(request, name, None) == "":
+                setattr(request, name, value)
+        return request
 
     async def policy(self) -> oversight_pb.GetPolicyResponse:
         """Return the policy in force, and the announced one."""
@@ -159,7 +206,8 @@ class AsyncPerson(AsyncClient):
     async def export_my_data(self) -> bytes:
         """Return all data about you as a ZIP file."""
         request = pb.ExportMyDataRequest(person_id=self._person_id)
-        return await self._connection.download(self._connection.transparency.ExportMyData, request)
+        parts = await self._connection.download(self._connection.transparency.ExportMyData, request)
+        return b"".join(part.chunk for part in parts)
 
     async def erase_my_data(self, *, request_id: str = "") -> pb.EraseMyDataResponse:
         """Remove your identity from the market. This cannot be undone.

@@ -39,7 +39,7 @@ def create(state: MarketState, command: commands.CreateSeries, now_us: int, draf
     if active >= (limit := limits_of(state, command.client_id).series):
         text = (
             f"you have {active} series, and at most {limit} are possible: end one of them first, or ask an operator to "
-            f"raise the limit with: gig limits set {command.client_id} --series NUMBER"
+            f"raise the limit series of {command.client_id} at the desk"
         )
         raise WrongState("TOO_MANY_SERIES", text, client_id=command.client_id)
     series = series_pb.JobSeries(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import io
 import json
 import signal
 import socket
@@ -16,7 +15,6 @@ import numpy as np
 import typer
 from rich.console import Console
 
-from load_tests.load.demo import screen
 from load_tests.load.demo.demonstration import WATCHABLE_SPEED, DemoResult, DemoSettings
 from load_tests.load.demo.screen import Screen, print_summary, summary_of
 from load_tests.load.people.clock import policy_for_speed
@@ -104,7 +102,6 @@ PolicyName = Annotated[
     typer.Option("--policy", help="Policy of a new server: a preset or a TOML file.", show_default="the city's"),
 ]
 DataDir = Annotated[Path | None, typer.Option(help="Folder for the log.", show_default="demo in the setting data_dir")]
-Picture = Annotated[Path | None, typer.Option(help="Save the last frame as an SVG file.", show_default="none")]
 
 
 def demo(
@@ -119,7 +116,6 @@ def demo(
     trace: Trace = None,
     policy: PolicyName = None,
     data_dir: DataDir = None,
-    picture: Picture = None,
     as_json: options.Json = False,
 ) -> None:
     """Run a city in your terminal: riders, restaurants and couriers over real gRPC.
@@ -153,8 +149,6 @@ def demo(
     if result is None:
         fail("interrupted before the start", INTERRUPTED)
     summary = summary_of(result, city) | {"data_dir": str(folder) if server is not None else None}
-    if picture is not None:
-        _draw(result, city, picture)
     if as_json:
         print(json.dumps(summary))
     else:
@@ -219,10 +213,3 @@ def _manhattan(rng: np.random.Generator) -> City | None:
     from load_tests.research.cities.manhattan import Manhattan
 
     return Manhattan(folder, rng)
-
-
-def _draw(result: DemoResult, city: City, path: Path) -> None:
-    """Save the last frame as an SVG file."""
-    console = Console(record=True, width=screen.WIDTH + 2, file=io.StringIO(), force_terminal=True)
-    console.print(screen.render(result.market, city.name, 1.0))
-    path.write_text(console.export_svg(title="gig demo"), "utf-8")

@@ -17,6 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 from load_tests.load.people.audit import LIVE_STATES, AckLog, JobAudit, counts
 from load_tests.load.people.feedback import Feedback
 from load_tests.load.people.run_context import CourierTally, Habits, RunContext
@@ -198,7 +199,9 @@ class Demonstration:
         if self._show_link is not None and person_id not in self._named:
             self._named.add(person_id)
             name = person_id.replace("-", " ").capitalize()
-            await self._load.people.operator(HOST).set_profile(person_id, display_name=name, roles=[role])
+            await self._load.people.operator(HOST).call(
+                SetProfileRequest(person_id=person_id, display_name=name, roles=[role])
+            )
 
     async def _name_client(self, client_id: str) -> None:
         # In a faster market, the call would delay the order by minutes.

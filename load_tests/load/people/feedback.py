@@ -12,6 +12,7 @@ import numpy as np
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from load_tests.load.people.audit import AckLog
 from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.people import CUT, People, retries
@@ -120,7 +121,7 @@ class Feedback:
         rng, reviewer = self._rng, self._people.reviewer(reviewer_id)
         while True:
             await asyncio.sleep(REVIEW_EVERY_S)
-            claimed = await self._attempt(reviewer.claim_review(), expected=True)
+            claimed = await self._attempt(reviewer.call(ClaimReviewRequest()), expected=True)
             if claimed is None:
                 continue
             await self._clock.sleep_until(self._clock.seconds() + rng.uniform(*READING_S))
@@ -129,14 +130,14 @@ class Feedback:
             if review.kind == pb.REVIEW_KIND_STANDING and not overturned:
                 restricted = rng.random() < RESTRICTS
                 level = policy_pb.STANDING_LEVEL_RESTRICTED if restricted else policy_pb.STANDING_LEVEL_WATCH
-            decided = reviewer.decide_review(
-                review.review_id,
-                pb.REVIEW_OUTCOME_OVERTURNED if overturned else pb.REVIEW_OUTCOME_UPHELD,
-                "read the decision and its inputs, and compared them with the job's times",
+            decision = DecideReviewRequest(
+                review_id=review.review_id,
+                outcome=pb.REVIEW_OUTCOME_OVERTURNED if overturned else pb.REVIEW_OUTCOME_UPHELD,
+                reason="read the decision and its inputs, and compared them with the job's times",
                 level=level,
                 compensation_minor_units=200 if review.kind == pb.REVIEW_KIND_CONTEST and overturned else 0,
             )
-            await self._attempt(decided, expected=True)
+            await self._attempt(reviewer.call(decision), expected=True)
 
     async def _attempt(self, call: Awaitable[T], *, expected: bool = False) -> T | None:
         """Return the response, or None for a refusal. ``expected``: do not count the refusal as a failure."""

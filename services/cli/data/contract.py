@@ -16,11 +16,6 @@ contract_app = typer.Typer(help="Export the contract for clients in other langua
 Out = Annotated[Path, typer.Argument(metavar="OUT", help="Folder for the files.", show_default=False)]
 
 
-@contract_app.callback()
-def group() -> None:
-    """Make Typer treat `export` as a subcommand."""
-
-
 @contract_app.command()
 def export(out: Out) -> None:
     """Write the `.proto` files for clients, with all that they import, and their descriptor set.

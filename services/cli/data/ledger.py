@@ -19,12 +19,7 @@ from services.cli.output import print_table
 from services.cli.stored_log import events_of, name_of
 from services.runtime.settings import Settings
 
-ledger_app = typer.Typer(help="Check that every ledger entry balances; report any that doesn't.")
-
-
-@ledger_app.callback()
-def _group() -> None:
-    """Make Typer treat `check` as a subcommand."""
+ledger_app = typer.Typer(help="Check that every ledger entry balances; report any that doesn't.", no_args_is_help=True)
 
 
 @ledger_app.command()

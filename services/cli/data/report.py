@@ -41,7 +41,7 @@ Since = Annotated[
 Until = Annotated[str | None, typer.Option(metavar="DAY", help="Last day.", show_default="the end of the log")]
 DefaultStatus = Annotated[
     Status | None,
-    typer.Option(help="Employment status of everyone who has none from `gig profile`.", show_default="not stated"),
+    typer.Option(help="Employment status of everyone who has none in their profile.", show_default="not stated"),
 ]
 Public = Annotated[
     bool, typer.Option("--public", help="Leave out totals and head counts of fewer than ten people too.")

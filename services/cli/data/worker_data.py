@@ -32,7 +32,10 @@ from services.cli.data.documents import Language, language_code, write_files
 from services.cli.failures import FAILED, USAGE, fail, reported
 from services.runtime.progress import ignore_progress, progress_bar
 
-worker_data = typer.Typer(no_args_is_help=True)
+worker_data = typer.Typer(
+    help="Measure a platform from the archives that it hands to its workers. Everything runs on this machine.",
+    no_args_is_help=True,
+)
 
 # The lines of the pay checks take about 0.3 MB for a month of work.
 MOST_ARCHIVES_WITH_LINES = 50
@@ -71,11 +74,6 @@ PositionDecimals = Annotated[
 ]
 Port = Annotated[int, typer.Option(min=0, max=65535, help="Port on this machine. 0 takes a free one.")]
 Browser = Annotated[bool, typer.Option(help="Open the page in your browser.")]
-
-
-@worker_data.callback()
-def _group() -> None:
-    """Measure a platform from the archives that it hands to its workers. Everything runs on this machine."""
 
 
 @worker_data.command()

@@ -19,13 +19,14 @@ from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from services.cli import options
-from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
 from services.cli.operate.finding import sentences_about
-from services.cli.operate.interventions import Batch, Desk, by_operator, for_couriers
+from services.cli.operate.interventions import Batch, Reason, for_couriers
 from services.cli.output import print_table
-from services.runtime.settings import Settings
+
+courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
 
 # --- Finding
 
@@ -33,12 +34,13 @@ States = Annotated[
     list[str] | None,
     typer.Option("--state", help="State of the courier, such as free. Repeatable.", show_default="online"),
 ]
-ShownCourierId = Annotated[str, typer.Argument(metavar="COURIER", help="Id of the courier.")]
+CourierId = Annotated[str, typer.Argument(metavar="COURIER", help="Id of the courier.")]
 
 
-@options.with_server()
+@courier_app.command("list")
+@with_server
 def list_couriers(
-    settings: Settings,
+    server: RunningServer,
     text: finding.Text = "",
     state: States = None,
     zone: finding.Zone = "",
@@ -48,10 +50,6 @@ def list_couriers(
     late: finding.Late = False,
     lost_contact: finding.LostContact = False,
     limit: finding.Limit = 50,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """List and search couriers: first those online, the newest shift first. Times are those of the shift's start."""
@@ -63,8 +61,7 @@ def list_couriers(
         lost_contact=lost_contact,
         text=text,
     )
-    server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", operator) as caller:
+    with server.client() as caller:
         time_zone = caller.time_zone()
         finding.limit_times(wanted, since, until, time_zone)
         couriers = list(islice(caller.find_couriers(wanted), limit))
@@ -86,20 +83,16 @@ def list_couriers(
     print_table(table)
 
 
-@options.with_server()
+@courier_app.command("show")
+@with_server
 def show_courier(
-    courier_id: ShownCourierId,
-    settings: Settings,
+    courier_id: CourierId,
+    server: RunningServer,
     limit: finding.Limit = 100,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """Show what happened to a courier, when, why and by whom."""
-    server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", operator) as caller:
+    with server.client() as caller:
         found, history = caller.courier(courier_id), caller.history_of_courier(courier_id)
         offered = [caller.job(offer.jobs[0].job_id) for offer in found.reservation_offers]
         courier, jobs = found.courier, [*found.jobs, *found.reserved_jobs, *offered]
@@ -121,15 +114,11 @@ def show_courier(
 
 # --- Interventions
 
-courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
-courier_app.command("list")(list_couriers)
-courier_app.command("show")(show_courier)
 
 Notice = Annotated[str, typer.Option(help="What the courier reads.")]
 Amount = Annotated[str, typer.Option(help="In the market's currency, such as 12.50. Below 0 only with --corrects.")]
 Job = Annotated[str, typer.Option(help="The job that the amount is for.", show_default=False)]
 Corrects = Annotated[str, typer.Option(help="Decision of an earlier adjustment to correct.", show_default=False)]
-CourierId = Annotated[str, typer.Argument(metavar="COURIER", help="Id of the courier.", show_default=False)]
 Documents = Annotated[
     list[str] | None,
     typer.Option("--document", metavar="KIND:REFERENCE[:DATE]", help="A valid document and its last day. Repeatable."),
@@ -161,26 +150,21 @@ def adjust_pay(batch: Batch, amount: Amount, job: Job = "", corrects: Corrects =
 
 
 @courier_app.command()
-@by_operator
-def admit(desk: Desk, courier: CourierId, document: Documents = None) -> None:
+@with_server
+def admit(server: RunningServer, courier: CourierId, reason: Reason, document: Documents = None) -> None:
     """Record that a courier may work. The documents replace earlier ones."""
     documents = [_document(text) for text in document or ()]
-    with desk.client() as client:
+    with server.client(changes=True) as client:
         time_zone = client.time_zone()
         for one, first_invalid_day in documents:
             if first_invalid_day is not None:
                 set_time(one.expire_time, day_start_us(first_invalid_day, time_zone) - SECOND)
-        client.admit(courier, [one for one, _ in documents], desk.reason)
+        client.call(
+            operations_pb.AdmitCourierRequest(
+                reason=reason, courier_id=courier, documents=[one for one, _ in documents]
+            )
+        )
     typer.echo(f"{courier}: admitted")
-
-
-@courier_app.command()
-@by_operator
-def suspend(desk: Desk, courier: CourierId) -> None:
-    """Ask a reviewer whether a courier may continue to work. Nothing changes before the decision."""
-    with desk.client() as client:
-        review_id = client.suspend_admission(courier, desk.reason)
-    typer.echo(f"{courier}: review {review_id} is open")
 
 
 def _document(text: str) -> tuple[courier_pb.CourierDocument, date | None]:

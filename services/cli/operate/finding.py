@@ -19,6 +19,7 @@ from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND, micros, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
 from services.cli.failures import FAILED, USAGE, fail
 from services.client import OperatorClient
 
@@ -30,9 +31,6 @@ Text = Annotated[
     typer.Argument(
         help="An id or a part of it, a job's number, or words that people wrote.", show_default="everything"
     ),
-]
-Operator = Annotated[
-    str, typer.Option(help="Your id. The log notes whose data you read.", show_default="your login name")
 ]
 Limit = Annotated[int, typer.Option(min=1, max=100_000, help="Largest number of rows.")]
 Zone = Annotated[str, typer.Option(help="Name of a zone.", show_default=False)]
@@ -59,6 +57,17 @@ def value_of(enum: Any, option: str, name: str) -> Any:
     if name and name not in names:
         fail(f"{option}: unknown value {name!r}; known values: {', '.join(names)}", USAGE)
     return names.get(name, 0)
+
+
+def place_of(text: str, option: str, label: str = "") -> types_pb.Place:
+    """Return the place that an option names: an address if it has a letter, and otherwise a position."""
+    if any(letter.isalpha() for letter in text):
+        return types_pb.Place(address=text, label=label)
+    try:
+        latitude, longitude = (float(part) for part in text.split(","))
+    except ValueError:
+        fail(f"{option}: {text!r} is no position: write latitude and longitude in degrees, such as 40.75,-73.98", USAGE)
+    return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude), label=label)
 
 
 def job_id_of(client: OperatorClient, name: str) -> str:

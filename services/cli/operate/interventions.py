@@ -1,16 +1,13 @@
-"""Shared code of `gig job`, `gig courier` and `gig zones`: the options of interventions, and their results."""
+"""Shared code of `gig job` and `gig courier`: the options of interventions, and their results."""
 
 from __future__ import annotations
 
-import inspect
 import json
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from decimal import Decimal
-from functools import wraps
-from inspect import Parameter
 from typing import Annotated, Any
 
 import typer
@@ -18,7 +15,6 @@ from google.protobuf.json_format import MessageToDict
 
 from dispatcher.core import money
 from dispatcher.core.formatting import plural
-from dispatcher.core.messages import value_names
 from dispatcher.core.money import minor_units_in
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -26,36 +22,32 @@ from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.cli import options
-from services.cli.connection import ADDRESS, RunningServer, Target, Token, in_command_terms
+from services.cli.connection import RunningServer, in_command_terms, with_server
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.operate import finding
-from services.client import OperatorClient
-from services.runtime.settings import Settings
 
 # The contract's limit for amounts that people enter, in minor units.
 LARGEST = 1_000_000_000
 
 
-def minor_units(option: str, amount: str, currency: str, *, may_be_zero: bool = False) -> int:
+def minor_units(option: str, amount: str, currency: str) -> int:
     """Return an amount such as "12.50" in minor units. End the command if it is invalid, 0 or too large."""
     with suppress(ArithmeticError):
         units = Decimal(amount) * minor_units_in(currency)
         if abs(units) > LARGEST:
             fail(f"{option}: must be at most {money.text(LARGEST, currency)}", USAGE)
-        if not units and not may_be_zero:  # in a refund, the contract reads 0 as the full amount
+        if not units:  # in a refund, the contract reads 0 as the full amount
             fail(f"{option}: must not be 0", USAGE)
         if units == int(units):
             return int(units)
     fail(f"{option}: {amount!r} is not an amount in {currency}", USAGE)
 
 
-STATES = [name for number, name in value_names(job_pb.JobState).items() if number]
 # The most ids that one call of Intervene takes.
 MAX_IDS = 500
 YEAR_MINUTES = 366 * 24 * 60
 
 Reason = Annotated[str, typer.Option(help="Why. The people concerned can read it.")]
-Operator = Annotated[str, typer.Option(help="Your id as an operator. Required without --token.", show_default=False)]
 Preview = Annotated[bool, typer.Option("--preview", help="Change nothing, and show what would happen.")]
 JobIds = Annotated[list[str] | None, typer.Argument(metavar="JOB", help="Numbers or ids of jobs.", show_default=False)]
 CourierIds = Annotated[list[str] | None, typer.Argument(metavar="COURIER", help="Ids of couriers.", show_default=False)]
@@ -70,30 +62,18 @@ OlderThan = Annotated[
 ]
 
 
-@dataclass(frozen=True, slots=True)
-class Desk:
-    """An operator at a running server, with a reason to intervene."""
-
-    server: RunningServer
-    operator: str
-    reason: str
-
-    @contextmanager
-    def client(self) -> Iterator[OperatorClient]:
-        """Yield a client of the server. A failed call ends the command."""
-        with self.server.client("operator", self.operator) as client:
-            yield client
+# Returns what has happened to an item.
+Outcome = Callable[[pb.InterventionResult], str]
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """The items of an intervention, its author and its reason.
+    """The items of an intervention, and its reason.
 
     ``items``: for each call, the fields of InterveneRequest that name its items.
     """
 
     server: RunningServer
-    operator: str
     reason: str
     preview: bool
     as_json: bool
@@ -101,20 +81,17 @@ class Batch:
 
     def minor_units(self, amount: str) -> int:
         """Return an amount such as "12.50" in minor units of the market's currency."""
-        with self.server.client("operator", self.operator) as client:
+        with self.server.client() as client:
             currency = client.policy().policy.currency_code
         return minor_units("--amount", amount, currency)
 
     def intervene(
-        self, kind: transparency_pb.InterventionKind, outcome: Callable[[str], str] = lambda _id: "done", **details: Any
+        self, kind: transparency_pb.InterventionKind, outcome: Outcome = lambda _result: "done", **details: Any
     ) -> None:
-        """Intervene, and print a result for each item. Exit code 1: an item was refused.
-
-        ``outcome``: returns what has happened to the item with an id.
-        """
+        """Intervene, and print a result for each item. Exit code 1: an item was refused."""
         response = pb.InterveneResponse()
         for items in self.items:
-            with self.server.client("operator", self.operator) as client:
+            with self.server.client(changes=True) as client:
                 part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
             response.MergeFrom(part)
             if not self.as_json:  # print now, because the next call can fail
@@ -128,10 +105,10 @@ class Batch:
         count = plural(len(response.results), "item")
         report_violations(() if self.as_json else refused, len(refused), f"of {count} refused")
 
-    def _show(self, response: pb.InterveneResponse, outcome: Callable[[str], str]) -> None:
+    def _show(self, response: pb.InterveneResponse, outcome: Outcome) -> None:
         for result in response.results:
             if not result.error:
-                text = " ".join(result.effects) if self.preview else outcome(result.id)
+                text = " ".join(result.effects) if self.preview else outcome(result)
                 typer.echo(f"{result.id}: {text}{f', decision {result.decision_id}' if result.decision_id else ''}")
         if response.left_out:
             warn(
@@ -140,53 +117,39 @@ class Batch:
 
 
 def _jobs(
-    settings: Settings,
+    server: RunningServer,
     reason: Reason,
     job_ids: JobIds = None,
-    operator: Operator = "",
     state: State = None,
     of_courier: OfCourier = "",
     zone: Zone = "",
     text: Text = "",
     older_than: OlderThan = 0,
     preview: Preview = False,
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> Batch:
     """Return the batch for jobs by id, or for those that match all given options."""
-    unknown = [name for name in state or () if name not in STATES]
-    if unknown:
-        fail(f"--state: unknown state {unknown[0]!r}; known states: {', '.join(STATES)}", USAGE)
-    selection = pb.JobSelection(
-        states=[f"JOB_STATE_{name.upper()}" for name in state or ()], courier_id=of_courier, zone=zone, text=text
-    )
+    states = [finding.value_of(job_pb.JobState, "--state", name) for name in state or ()]
+    selection = pb.JobSelection(states=states, courier_id=of_courier, zone=zone, text=text)
     if older_than:
         selection.older_than.FromTimedelta(timedelta(minutes=older_than))
     selects = bool(selection.ListFields())
     if bool(job_ids) == selects:
         fail("name jobs by id, or select them with --state, --of-courier, --zone, --text or --older-than", USAGE)
-    server = RunningServer(target, token, tls_ca, settings)
-    operator = server.author(operator)
-    with server.client("operator", operator) as client:
+    with server.client(changes=True) as client:
         job_ids = [finding.job_id_of(client, name) for name in job_ids or ()]
     items: dict[str, Any] = {"selection": selection} if selects else {"job_ids": job_ids}
-    return Batch(server, operator, reason, preview, as_json, [items])
+    return Batch(server, reason, preview, as_json, [items])
 
 
 def _couriers(
-    settings: Settings,
+    server: RunningServer,
     reason: Reason,
     courier_ids: CourierIds = None,
-    operator: Operator = "",
     state: CourierState = None,
     zone: CourierZone = "",
     lost_contact: finding.LostContact = False,
     preview: Preview = False,
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> Batch:
     """Return the batch for couriers by id, or for those who match all given options."""
@@ -194,60 +157,18 @@ def _couriers(
     wanted = lists_pb.CourierFilter(states=states, zone=zone, lost_contact=lost_contact)
     if bool(courier_ids) == bool(wanted.ListFields()):
         fail("name couriers by id, or select them with --state, --zone or --lost-contact", USAGE)
-    server = RunningServer(target, token, tls_ca, settings)
-    operator = server.author(operator)
     if not courier_ids:
-        with server.client("operator", operator) as client:
+        with server.client(changes=True) as client:
             courier_ids = list(dict.fromkeys(listed.courier.courier_id for listed in client.find_couriers(wanted)))
     parts = [{"courier_ids": courier_ids[start : start + MAX_IDS]} for start in range(0, len(courier_ids), MAX_IDS)]
-    return Batch(server, operator, reason, preview, as_json, parts)
+    return Batch(server, reason, preview, as_json, parts)
 
 
-def _desk(
-    settings: Settings,
-    reason: Reason,
-    operator: Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
-) -> Desk:
-    """Return the operator of a single intervention."""
-    server = RunningServer(target, token, tls_ca, settings)
-    return Desk(server, server.author(operator), reason)
+def for_jobs(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the options that choose jobs, in place of its parameter ``batch``."""
+    return with_server(options.with_options("batch", _jobs, command))
 
 
-def _reader(
-    settings: Settings,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
-) -> Desk:
-    """Return the operator of a command that asks for no reason."""
-    return Desk(RunningServer(target, token, tls_ca, settings), operator, "")
-
-
-def _with(name: str, make: Callable[..., Batch | Desk]) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Return a decorator that replaces a command's parameter ``name`` by the options of ``make``."""
-    shared = inspect.signature(make, eval_str=True).parameters
-
-    def decorated(command: Callable[..., None]) -> Callable[..., None]:
-        own = dict(inspect.signature(command, eval_str=True).parameters)
-        del own[name]
-
-        @wraps(command)
-        def run(**arguments: Any) -> None:
-            details = {name: arguments.pop(name) for name in own}
-            command(**{name: make(**arguments)}, **details)
-
-        parameters = [one.replace(kind=Parameter.KEYWORD_ONLY) for one in (*own.values(), *shared.values())]
-        run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]  # Typer reads it
-        return options.with_server()(run)
-
-    return decorated
-
-
-for_jobs = _with("batch", _jobs)
-for_couriers = _with("batch", _couriers)
-by_operator = _with("desk", _desk)
-as_reader = _with("desk", _reader)
+def for_couriers(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the options that choose couriers, in place of its parameter ``batch``."""
+    return with_server(options.with_options("batch", _couriers, command))

@@ -13,8 +13,7 @@ from rich.table import Column, Table
 
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
-from dispatcher.core.messages import value_names
-from dispatcher.core.times import SECOND, micros, set_time, span
+from dispatcher.core.times import micros, set_time, span, timestamp
 from dispatcher.explain.sentences import estimated_trip
 from dispatcher.market.job_model.loads import MOST_NUMBER
 from dispatcher.market.job_model.stops import is_estimated, is_expected, ready_us, stops_of
@@ -24,16 +23,19 @@ from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_service_pb2 import ReportReadyRequest
 from services.cli import options
-from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding, orders
-from services.cli.operate.addresses import place_of
-from services.cli.operate.finding import sentences_about
+from services.cli.operate.finding import place_of, sentences_about
 from services.cli.operate.interventions import Batch, for_jobs
 from services.cli.output import print_table
 from services.client import InvalidRequest, NotFound, WrongState
-from services.runtime.settings import Settings
+
+job_app = typer.Typer(help="Place, import, find, cancel, assign, complete or refund jobs.", no_args_is_help=True)
+job_app.command("place")(orders.place)
+job_app.command("import")(orders.import_jobs)
 
 # --- Finding
 
@@ -43,9 +45,10 @@ States = Annotated[
 JobId = Annotated[str, typer.Argument(metavar="JOB", help="Number or id of the job.")]
 
 
-@options.with_server()
+@job_app.command("list")
+@with_server
 def list_jobs(
-    settings: Settings,
+    server: RunningServer,
     text: finding.Text = "",
     state: States = None,
     zone: finding.Zone = "",
@@ -58,10 +61,6 @@ def list_jobs(
     late: finding.Late = False,
     lost_contact: finding.LostContact = False,
     limit: finding.Limit = 50,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """List and search jobs: first those in progress, the most urgent first, then those that have ended."""
@@ -76,8 +75,7 @@ def list_jobs(
         lost_contact=lost_contact,
         text=text,
     )
-    server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", operator) as caller:
+    with server.client() as caller:
         time_zone = caller.time_zone()
         finding.limit_times(wanted, since, until, time_zone)
         jobs = list(islice(caller.find_jobs(wanted), limit))
@@ -100,20 +98,16 @@ def list_jobs(
     print_table(table)
 
 
-@options.with_server()
+@job_app.command("show")
+@with_server
 def show_job(
     job_id: JobId,
-    settings: Settings,
+    server: RunningServer,
     limit: finding.Limit = 500,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """Show what happened to a job, when, why and by whom."""
-    server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", operator) as caller:
+    with server.client() as caller:
         job_id = finding.job_id_of(caller, job_id)
         job, history = caller.job(job_id), caller.history_of_job(job_id)
         if as_json:
@@ -128,7 +122,7 @@ def show_job(
             typer.echo(sentence)
         if job.state == job_pb.JOB_STATE_QUEUED:
             with suppress(WrongState):  # it may just have been offered
-                typer.echo(caller.explain_wait(job_id).sentence)
+                typer.echo(caller.call(transparency_pb.ExplainWaitRequest(job_id=job_id)).sentence)
         finding.print_history(history, limit, time_zone)
 
 
@@ -170,14 +164,10 @@ def _lateness(job: job_pb.Job, now_us: int) -> str:
 
 # --- Interventions
 
-job_app = typer.Typer(help="Place, import, find, cancel, assign, complete or refund jobs.", no_args_is_help=True)
-job_app.command("place")(orders.place)
-job_app.command("import")(orders.import_jobs)
-job_app.command("list")(list_jobs)
-job_app.command("show")(show_job)
-FAULTS = {name: number for number, name in value_names(job_pb.Fault).items() if number}
 
-Fault = Annotated[str, typer.Option(help=f"Who is at fault: {', '.join(FAULTS)}. Fee and compensation depend on it.")]
+Fault = Annotated[
+    str, typer.Option(help="Who is at fault: nobody, client, courier or platform. Fee and compensation depend on it.")
+]
 Courier = Annotated[str, typer.Option(help="Id of the courier who gets the job.")]
 Agreed = Annotated[
     str,
@@ -245,9 +235,9 @@ AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs
 @for_jobs
 def cancel(batch: Batch, fault: Fault = "platform") -> None:
     """End jobs in any state. After the pickup, the courier is paid in full, and the client pays for served stops."""
-    if fault not in FAULTS:
-        fail(f"--fault: unknown value {fault!r}; known values: {', '.join(FAULTS)}", USAGE)
-    batch.intervene(transparency_pb.INTERVENTION_KIND_CANCEL_JOB, fault=FAULTS[fault])
+    batch.intervene(
+        transparency_pb.INTERVENTION_KIND_CANCEL_JOB, fault=finding.value_of(job_pb.Fault, "--fault", fault)
+    )
 
 
 @job_app.command()
@@ -291,16 +281,16 @@ def hand_over(
 def retry(batch: Batch, delay: Delay = 0) -> None:
     """Let matching consider all couriers again, also those who declined. Queue expired jobs again."""
     expired = set()
-    with batch.server.client("operator", batch.operator) as caller:
+    with batch.server.client() as caller:
         for job_id in batch.items[0].get("job_ids", ()):  # a selection finds no expired jobs
             with suppress(NotFound, InvalidRequest):  # the intervention reports these
                 if caller.job(job_id).state == job_pb.JOB_STATE_EXPIRED:
                     expired.add(job_id)
 
-        def outcome(job_id: str) -> str:
-            if job_id not in expired:
+        def outcome(result: operations_pb.InterventionResult) -> str:
+            if result.id not in expired:
                 return "still waits, and matching considers all couriers again"
-            job, time_zone = caller.job(job_id), caller.time_zone()
+            job, time_zone = caller.job(result.id), caller.time_zone()
             if job.state == job_pb.JOB_STATE_SCHEDULED:
                 return f"placed again, and {_state(job, time_zone)}"
             if job.spec.kind == types_pb.JOB_KIND_DELIVERY:
@@ -351,7 +341,7 @@ def complete(
         step=finding.value_of(courier_pb.ProgressStep, "--step", step), stop=stop, nobody_there=nobody_there
     )
     if at is not None:
-        with batch.server.client("operator", batch.operator) as caller:
+        with batch.server.client() as caller:
             set_time(completion.occurred_time, finding.typed_us(at, caller.time_zone()))
     batch.intervene(transparency_pb.INTERVENTION_KIND_COMPLETE_JOB, completion=completion)
 
@@ -365,36 +355,28 @@ def refund(batch: Batch, amount: Amount = None) -> None:
 
 
 @job_app.command()
-@options.with_server()
+@with_server
 def ready(
     job_id: JobId,
-    settings: Settings,
+    server: RunningServer,
     at: ReadyAt = None,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
 ) -> None:
     """Report that the goods of a delivery are ready, or when they will be. Prices and the courier stay."""
-    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as caller:
+    with server.client() as caller:
         time_zone = caller.time_zone()
-        when = None if at is None else datetime.fromtimestamp(finding.typed_us(at, time_zone) / SECOND, time_zone)
-        job = caller.report_ready(finding.job_id_of(caller, job_id), when)
+        when = None if at is None else timestamp(finding.typed_us(at, time_zone))
+        job = caller.call(ReportReadyRequest(job_id=finding.job_id_of(caller, job_id), ready_time=when)).job
     typer.echo(f"{job.job_id}: ready at {moment_text(micros(job.ready_time), time_zone)}")
 
 
 @job_app.command()
-@options.with_server()
+@with_server
 def link(
     job_id: JobId,
-    settings: Settings,
-    operator: finding.Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
+    server: RunningServer,
 ) -> None:
     """Print a link with which the recipient follows a job and rates it, without signing in."""
-    with RunningServer(target, token, tls_ca, settings).client("operator", operator) as caller:
+    with server.client() as caller:
         typer.echo(caller.tracking_link(finding.job_id_of(caller, job_id)))
 
 

@@ -18,9 +18,10 @@ from dispatcher.core.formatting import choice_text, plural
 from gig.v1 import months_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.cli import options
+from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
-from services.cli.operate.interventions import MAX_IDS, Desk, Reason, as_reader, minor_units
+from services.cli.operate.interventions import MAX_IDS, Reason, minor_units
 from services.cli.output import print_table
 
 month_app = typer.Typer(help="Show, export or settle a month.", no_args_is_help=True)
@@ -39,10 +40,10 @@ Person = Annotated[str, typer.Option(help="Id of a client or courier.", show_def
 
 
 @month_app.command()
-@as_reader
-def show(desk: Desk, month: Month = "", person: Person = "", as_json: options.Json = False) -> None:
+@with_server
+def show(server: RunningServer, month: Month = "", person: Person = "", as_json: options.Json = False) -> None:
     """Show what each client owes, and what each courier is owed."""
-    with desk.client() as client:
+    with server.client() as client:
         found, zone = client.month(month, person), client.time_zone()
     if as_json:
         print(json.dumps(finding.as_data(found)))
@@ -56,36 +57,9 @@ def show(desk: Desk, month: Month = "", person: Person = "", as_json: options.Js
 
 
 @month_app.command()
-@as_reader
-def jobs(desk: Desk, month: Month = "", person: Person = "", as_json: options.Json = False) -> None:
-    """Show the amounts of a month job by job."""
-    with desk.client() as client:
-        lines, zone = list(client.month_lines(month, person)), client.time_zone()
-        currency = client.policy().policy.currency_code
-    if as_json:
-        finding.print_json("lines", lines, currency_code=currency)
-        return
-    at_once = _paid_at_once(lines)
-    table = Table("date", "person", "job", "reference", *_right(*at_once, "amount", "tax"), "", box=None)
-    for one in lines:
-        amount = one.amounts.total + one.amounts.payments + one.amounts.write_offs
-        table.add_row(
-            f"{one.time.ToDatetime(zone):%Y-%m-%d}",
-            one.display_name or one.person_id,
-            str(one.job_number or one.job_id),
-            one.reference,
-            *(money.text(-one.amounts.paid_at_once, currency) for _ in at_once),
-            money.text(amount, currency),
-            money.text(one.amounts.tax, currency) if one.amounts.tax else "",
-            "settled" if one.settle_sequence else "",
-        )
-    print_table(table)
-
-
-@month_app.command()
-@as_reader
+@with_server
 def export(
-    desk: Desk,
+    server: RunningServer,
     month: Month = "",
     person: Person = "",
     by_job: Annotated[bool, typer.Option("--by-job", help="A row for each job, not for each person.")] = False,
@@ -95,7 +69,7 @@ def export(
     out: Annotated[Path | None, typer.Option(help="The file to write.", show_default="standard output")] = None,
 ) -> None:
     """Write a month as CSV, for an accounting program."""
-    with desk.client() as client:
+    with server.client() as client:
         content = client.export_month(month, person, by_job=by_job, decimal_comma=decimal_comma)
     if out is None:
         sys.stdout.buffer.write(content)
@@ -107,9 +81,9 @@ def export(
 
 
 @month_app.command()
-@as_reader
+@with_server
 def settle(
-    desk: Desk,
+    server: RunningServer,
     month: Month = "",
     person: Person = "",
     amount: Annotated[
@@ -123,7 +97,7 @@ def settle(
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
 ) -> None:
     """Show what is open of a month, ask, and mark it as settled. Later amounts go to the next period."""
-    with desk.client() as client:
+    with server.client() as client:
         found, zone = client.month(month, person), client.time_zone()
     periods = [one for one in found.periods if one.amounts.open]
     if not periods:
@@ -138,7 +112,7 @@ def settle(
     outcome = "written off" if write_off else "settled"
     if not yes:
         typer.confirm(f"Mark {what} as {outcome}?", abort=True)
-    with desk.client() as client:
+    with server.client() as client:
         for start in range(0, len(periods), MAX_IDS):
             chosen = periods[start : start + MAX_IDS]
             client.settle_month(found.month, chosen, reason, reference, part, release=write_off)
@@ -151,8 +125,10 @@ def _print_periods(
     """Print the periods of one role."""
     is_client = account == types_pb.ACCOUNT_CLIENT
     title = f"{month.month}: what {choice_text(types_pb.Account, account)}s {'owe' if is_client else 'are owed'}"
-    at_once = _paid_at_once(periods)
-    numbers = _right("jobs", *at_once, "total", "tax in it" if is_client else "held", "open")
+    # The column of amounts that never went on account is left out if it is empty.
+    at_once = ["paid at once"] if any(one.amounts.paid_at_once for one in periods) else []
+    headers = ("jobs", *at_once, "total", "tax in it" if is_client else "held", "open")
+    numbers = (Column(header, justify="right", no_wrap=True) for header in headers)
     table = Table("id", "name", *numbers, "settled", title=title, title_justify="left", box=None)
     for one in periods:
         amounts = [one.amounts.total, one.amounts.tax if is_client else one.amounts.held, one.amounts.open]
@@ -162,12 +138,3 @@ def _print_periods(
         )
         table.add_row(one.person_id, one.display_name, str(one.jobs), *texts, settled)
     print_table(table)
-
-
-def _paid_at_once(rows: Sequence[pb.Period | pb.MonthLine]) -> list[str]:
-    """Return the heading of a column for the amounts that never went on account, or none if there are none."""
-    return ["paid at once"] if any(one.amounts.paid_at_once for one in rows) else []
-
-
-def _right(*headers: str) -> list[Column]:
-    return [Column(header, justify="right", no_wrap=True) for header in headers]

@@ -19,14 +19,14 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.cli import options
-from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.operate import finding
-from services.cli.operate.addresses import place_of
-from services.cli.operate.interventions import Operator, Preview
+from services.cli.operate.finding import place_of
+from services.cli.operate.interventions import Preview
 from services.cli.output import print_table, progress
 from services.client import InvalidRequest
-from services.runtime.settings import Settings
+from services.client.messages import new_request_id
 from services.spreadsheets.columns import COLUMNS, column_of_field
 from services.spreadsheets.orders import Setting, spec_of
 
@@ -41,9 +41,9 @@ def _option(text: str, metavar: str = "TEXT", default: str | bool = False) -> ty
     return option
 
 
-@options.with_server()
+@with_server
 def place(
-    settings: Settings,
+    server: RunningServer,
     address: Annotated[str, typer.Argument(help=f"Where the job goes: {_PLACE}", show_default=False)],
     client: Client,
     pickup: Annotated[str, _option(f"Where it begins: {_PLACE}", "PLACE", "the client's usual pickup")] = "",
@@ -61,30 +61,28 @@ def place(
     proof: Annotated[str, _option("Proof of delivery: code, photo or signature.")] = "",
     kind: Kind = "",
     preview: Annotated[bool, typer.Option("--preview", help="Place nothing, and show the price.")] = False,
-    operator: Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """Place a job for a client. The log names you as the one who entered it."""
     # The options are the columns of an import.
     cells = {key: text for key, text in locals().items() if key in COLUMNS and text}
-    server = RunningServer(target, token, tls_ca, settings)
-    with server.client("operator", server.author(operator)) as caller:
+    with server.client(changes=True) as caller:
         policy, zone = caller.policy().policy, caller.time_zone()
         setting = Setting(zone, policy.currency_code, micros(caller.market().time))
         try:
             spec = spec_of(cells, finding.value_of(types_pb.JobKind, "--kind", kind) or usual_kind(policy), setting)
         except InvalidField as error:
             fail(f"{_option_name(error.field)}: {error.description}", USAGE)
-        spec.stops.extend(job_pb.Stop(place=place_of(text, "--stop", "")) for text in stop or ())
+        spec.stops.extend(job_pb.Stop(place=place_of(text, "--stop")) for text in stop or ())
         if not pickup:
             spec.pickup.CopyFrom(caller.profile(client).place)
             if not spec.pickup.HasField("position"):
                 fail(f"--pickup is required, because the client {client!r} has no usual pickup", USAGE)
         try:
-            result = caller.quote_for(client, spec) if preview else caller.place_for(client, spec)
+            if preview:
+                result = caller.call(pb.QuoteJobRequest(client_id=client, spec=spec)).quote
+            else:
+                result = caller.call(pb.PlaceJobRequest(client_id=client, spec=spec)).job
         except InvalidRequest as error:
             named = (f"{_option_name(column_of_field(path) or path)}: {text}" for path, text in error.fields.items())
             fail("; ".join(named) or error.message, USAGE)
@@ -105,17 +103,13 @@ def _option_name(key: str) -> str:
     return others.get(key) or (f"--{key.replace('_', '-')}" if key in COLUMNS else key)
 
 
-@options.with_server()
+@with_server
 def import_jobs(
-    settings: Settings,
+    server: RunningServer,
     file: Annotated[Path, typer.Argument(help="A CSV or XLSX file.", exists=True, dir_okay=False, show_default=False)],
     client: Client,
     kind: Kind = "",
     preview: Preview = False,
-    operator: Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """Place a job for each row of a spreadsheet. Rows that were imported before are skipped.
@@ -123,13 +117,21 @@ def import_jobs(
     The first row names the columns: address, and optionally reference, pickup, contact, phone, notes, date,
     pickup from, pickup by, deliver from, deliver by, parcels, cash and proof. Exit code 1: a row has an error.
     """
-    server, whole = RunningServer(target, token, tls_ca, settings), pb.ImportJobsResponse()
-    wanted = finding.value_of(types_pb.JobKind, "--kind", kind)
-    with server.client("operator", server.author(operator)) as caller:
+    whole = pb.ImportJobsResponse()
+    request = pb.ImportJobsRequest(
+        request_id=new_request_id(),
+        client_id=client,
+        content=file.read_bytes(),
+        preview=preview,
+        kind=finding.value_of(types_pb.JobKind, "--kind", kind),
+    )
+    with server.client(changes=True) as caller:
         zone = caller.time_zone()
         try:
             with progress("Checking" if preview else "Importing", 100, every=1) as show:
-                for page in caller.import_jobs(client, file.read_bytes(), preview=preview, kind=wanted):
+                while request.page_token or not whole.rows:
+                    page = caller.call(request)
+                    request.page_token = page.next_page_token
                     whole.rows.extend(page.rows)
                     whole.ignored_columns[:] = page.ignored_columns
                     show(100 * len(whole.rows) // page.total_rows)

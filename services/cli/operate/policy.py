@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from datetime import UTC, timedelta
 from typing import Annotated, ClassVar
 
 import typer
-from google.protobuf.json_format import MessageToDict
 from rich.console import Console, ConsoleOptions, RenderResult
 from rich.markdown import Markdown, MarkdownElement, TableElement
 from rich.table import Column, Table
@@ -20,10 +20,9 @@ from dispatcher.policy.defaults import time_zone_of
 from dispatcher.policy.document import difference, parameters
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
-from services.cli.connection import ADDRESS, RunningServer, Target, Token
-from services.cli.operate.interventions import Operator
+from services.cli.connection import RunningServer, with_server
+from services.cli.operate.finding import as_data
 from services.cli.output import print_table
-from services.runtime.settings import Settings
 
 policy_app = typer.Typer(help="Show, compare or publish policies.", no_args_is_help=True)
 
@@ -55,20 +54,17 @@ class _PolicyMarkdown(Markdown):
 
 
 @policy_app.command()
-@options.with_server()
+@with_server
 def show(
-    settings: Settings,
+    server: RunningServer,
     name: Named = None,
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_markdown: Annotated[bool, typer.Option("--markdown", help="Print Markdown.")] = False,
     as_json: options.Json = False,
 ) -> None:
     """Show every parameter of a policy with its value and meaning."""
-    chosen = _policy(name, RunningServer(target, token, tls_ca, settings))
+    chosen = _policy(name, server)
     if as_json:
-        print(json.dumps(MessageToDict(chosen, preserving_proto_field_name=True)))
+        print(json.dumps(as_data(chosen)))
     elif as_markdown:
         typer.echo(markdown(chosen))
     else:
@@ -76,31 +72,23 @@ def show(
 
 
 @policy_app.command()
-@options.with_server()
+@with_server
 def diff(
     before: Annotated[str, typer.Argument(help="Name of a preset, or a TOML file.")],
-    settings: Settings,
+    server: RunningServer,
     after: Named = None,
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
     """List the parameters that differ between two policies. The exit code is 0 even if there are differences."""
-    server = RunningServer(target, token, tls_ca, settings)
     old, new = _policy(before, server), _policy(after, server)
     _show_difference(old, new, as_json)
 
 
 @policy_app.command()
-@options.with_server()
+@with_server
 def publish(
     name: Annotated[str, typer.Argument(help="Name of a preset, or a TOML file.")],
-    settings: Settings,
-    operator: Operator = "",
-    target: Target = ADDRESS,
-    token: Token = None,
-    tls_ca: options.TlsCa = None,
+    server: RunningServer,
     notice: Notice = 0,
     time_zone: TimeZone = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")] = False,
@@ -112,9 +100,8 @@ def publish(
     notice period, it takes effect at once. Emergency caps on surge need no notice period. A policy that
     names no time zone keeps the market's.
     """
-    server = RunningServer(target, token, tls_ca, settings)
-    operator, new = server.author(operator), _policy(name, server)
-    with server.client("operator", operator) as client:
+    new = policies.load(name)
+    with server.client(changes=True) as client:
         old, effective = client.policy().policy, None
         new.time_zone = time_zone or new.time_zone or old.time_zone
         policies.checked(new, name)
@@ -138,7 +125,7 @@ def publish(
 def _policy(name: str | None, server: RunningServer) -> policy_pb.Policy:
     if name is not None:
         return policies.load(name)
-    with server.client("researcher", "cli") as client:
+    with replace(server, operator=server.operator or "cli").client() as client:
         return client.policy().policy
 
 

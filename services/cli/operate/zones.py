@@ -1,30 +1,24 @@
-"""`gig zones`: check and repair zone documents, and pause new jobs in a zone of a running server."""
+"""`gig zones`: check and repair zone documents."""
 
 from __future__ import annotations
 
 import json
 from contextlib import suppress
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from dispatcher.core.formatting import moment_text, plural
-from dispatcher.core.times import timestamp
+from dispatcher.core.formatting import plural
 from geo.zones.documents import ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
-from services.cli.operate.finding import LOCAL, typed_us
-from services.cli.operate.interventions import Desk, by_operator
 
-zones_app = typer.Typer(help="Check zone documents, and pause new jobs in a zone.", no_args_is_help=True)
+zones_app = typer.Typer(help="Check zone documents.", no_args_is_help=True)
 
 File = Annotated[Path, typer.Argument(metavar="FILE", help="GeoJSON file with zones.", show_default=False)]
 Out = Annotated[Path | None, typer.Option("--repair", metavar="OUT", help="Write the repaired document to this file.")]
-ZoneName = Annotated[str, typer.Argument(metavar="ZONE", help="Name of the zone.", show_default=False)]
-Until = Annotated[str, typer.Option(metavar="TIME", help=f"When the pause ends, for example 2027-01-05T18:00. {LOCAL}")]
 # This text identifies violations that cannot be repaired, because a repair would change the area too much.
 TOO_LARGE = "a repair changes its area"
 HINT = "Draw these geometries again: a repair would change their area by 0.01 % or more."
@@ -52,31 +46,6 @@ def check(file: File, out: Out = None, as_json: options.Json = False) -> None:
     for repair in zones.repairs:
         typer.echo(repair)
     typer.echo(f"{file}: {plural(len(zones.zones), 'zone')}, {plural(len(zones.repairs), 'repair')}")
-
-
-@zones_app.command()
-@by_operator
-def pause(desk: Desk, zone: ZoneName, until: Until) -> None:
-    """Refuse new jobs with a pickup in a zone. Clients read the reason. Jobs that are placed already continue."""
-    try:
-        end = datetime.fromisoformat(until)
-        end = end.astimezone(UTC) if end.tzinfo else end
-    except (ValueError, OverflowError):
-        fail(f"--until: {until!r} is no time: write it as 2027-01-05T18:00Z, or in local time without Z", USAGE)
-    with desk.client() as client:
-        time_zone = client.time_zone()
-        end_us = typed_us(end, time_zone)
-        client.pause_intake(zone, timestamp(end_us).ToDatetime(UTC), desk.reason)
-    typer.echo(f"{zone}: no new pickups until {moment_text(end_us, time_zone)}")
-
-
-@zones_app.command()
-@by_operator
-def resume(desk: Desk, zone: ZoneName) -> None:
-    """Accept new jobs in a paused zone again."""
-    with desk.client() as client:
-        client.resume_intake(zone, desk.reason)
-    typer.echo(f"{zone}: accepts new jobs again")
 
 
 def _show_violations(file: Path, error: ZoneError, as_json: bool) -> None:

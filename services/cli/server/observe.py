@@ -49,8 +49,6 @@ TlsCa = Annotated[
         show_default="the setting tls_certificate",
     ),
 ]
-# Accepted and ignored, because earlier versions required this option.
-UnusedTlsKey = Annotated[Path | None, typer.Option("--tls-key", hidden=True)]
 OPEN = "What the server allows without a token. If this does not include metrics, Prometheus uses a token."
 METRICS = "Address of the port for metrics, if the server has one. Prometheus then needs no token."
 # Seconds for which a development token of Prometheus is valid, and between two new ones.
@@ -69,7 +67,6 @@ def observe(
     interval: Interval = "5s",
     edge: Edge = "",
     tls_ca: TlsCa = None,
-    _tls_key: UnusedTlsKey = None,
     token: Token = "",
 ) -> None:
     """Run Prometheus for the server on this machine, or for a cluster, until Ctrl-C or SIGTERM.

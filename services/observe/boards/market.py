@@ -225,7 +225,7 @@ WAITS = Row(
         Panel(
             Kind.STACK,
             "Needs attention",
-            "Items that `gig attention` and the desk list, by kind.",
+            "Items that the desk lists, by kind.",
             Unit.COUNT,
             {"{{kind}}": f"{current('gig_attention_items', by='kind')} > 0"},
             "Nothing needs attention",

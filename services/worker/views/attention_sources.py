@@ -176,7 +176,7 @@ def postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
         due_us = micros(account.postponed_erasure.due_time)
         deadline = f"{'is' if due_us > now_us else 'was'} {moment_text(due_us, queries.time_zone(market))}"
         next_step = (
-            "Settle or release the account with `gig account`, and the erasure follows."
+            "Settle or release the account at the desk, and the erasure follows."
             if account.balance.minor_units
             else "The erasure follows once no shift, job, series, review or held money concerns the person."
         )

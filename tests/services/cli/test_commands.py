@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 
 import load_tests
 from services.cli.failures import FAILED, USAGE
-from services.cli.main import COMMANDS, EXTRAS, PANELS, app
+from services.cli.main import COMMANDS, EXTRAS, READERS, app
 from tests.support.sources import declared, distribution, distributions
 
 ROOT = Path(__file__).parents[3]
@@ -28,20 +28,20 @@ def plain(text: str) -> str:
     return re.sub(r"\x1b\[[\d;]*m", "", text)
 
 
-def test_every_command_is_listed_with_its_line_at_the_width_of_a_small_terminal() -> None:
-    listed = CLI.invoke(app(), ["--help"], env={"COLUMNS": "80", "TERMINAL_WIDTH": "80"})
+def test_the_list_of_commands_fits_a_screen_of_50_lines_and_80_columns() -> None:
+    listed = CLI.invoke(app(), ["--help"])
     assert listed.exit_code == 0
-    rows = dict(re.findall(r"^│ (\S+) +(\S.*?) +│$", plain(listed.output), re.MULTILINE))
-    assert LINES.items() <= rows.items()
+    lines = plain(listed.output).splitlines()
+    assert len(lines) <= 50
+    assert [line for line in lines if len(line) > 80] == []
+
+
+def test_every_command_is_listed_with_its_line_under_those_who_need_it() -> None:
+    _header, *groups = plain(CLI.invoke(app(), ["--help"]).output).split("\n\n")
+    shown = {title: dict(row.split(maxsplit=1) for row in rows) for title, *rows in map(str.splitlines, groups)}
+    assert shown == {reader: {name: LINES[name] for name in names} for reader, names in READERS.items()}
     group: Any = typer.main.get_command(app())
     assert set(group.list_commands(None)) == set(LINES)
-
-
-def test_every_command_is_listed_under_those_who_need_it() -> None:
-    listed = plain(CLI.invoke(app(), ["--help"], env={"COLUMNS": "80"}).output)
-    panels = re.findall(r"╭─ (.+?) ─+╮(.*?)╰", listed, re.DOTALL)
-    shown = [(title, tuple(re.findall(r"^│ (\S+)", rows, re.MULTILINE))) for title, rows in panels]
-    assert shown == [("Options", ("--version", "--help")), *PANELS.items()]
 
 
 @pytest.mark.parametrize("name", ["replya", "zones-check", ""])

@@ -108,6 +108,6 @@ def test_commands_read_the_settings_of_their_folder(tmp_path: Path, monkeypatch:
     from_elsewhere = json.loads(gig("config", "--config", tmp_path / "gig.toml", "--json").stdout)
     assert [from_elsewhere[name]["value"] for name in ("data_dir", "policy")] == [str(tmp_path / "kept"), "rides"]
     monkeypatch.chdir(tmp_path)
-    assert "no server responds at localhost:1:" in gig("attention").stderr
-    assert "no server responds at localhost:2:" in gig("attention", "--target", "localhost:2").stderr
+    assert "no server responds at localhost:1:" in gig("job", "list").stderr
+    assert "no server responds at localhost:2:" in gig("job", "list", "--target", "localhost:2").stderr
     assert any((tmp_path / "kept").iterdir())

@@ -63,7 +63,7 @@ def test_values_are_shown_with_their_units() -> None:
 
 
 def test_prometheus_accepts_the_options_for_tls_of_earlier_versions() -> None:
-    assert {"--tls-ca", "--tls-certificate", "--tls-key"} <= options_of("observe").keys()
+    assert {"--tls-ca", "--tls-certificate"} <= options_of("observe").keys()
 
 
 def test_a_narrow_terminal_shows_the_name_of_every_setting_in_full() -> None:

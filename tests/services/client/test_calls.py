@@ -7,12 +7,15 @@ import time
 
 import grpc
 import pytest
+from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher.core.errors import Exhausted
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import job_service_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from services import client as clients
 from services.calls import errors
+from services.calls.contract import METHODS
 from services.client import (
     AsyncOperatorClient,
     AsyncRiderClient,
@@ -28,7 +31,7 @@ from services.client import (
     Unavailable,
     ride,
 )
-from services.client.connection import PAGE_SIZE
+from services.client.connection import PAGE_SIZE, method_of
 from services.client.errors import CallError, error_of_status
 from services.client.retries import Attempts
 from tests.support.clients import HERE, THERE, absent_server
@@ -191,3 +194,19 @@ async def test_a_client_can_be_made_before_the_event_loop_starts(wire) -> None:
 def test_a_blocking_client_has_each_method_of_its_client_for_asyncio(name: str) -> None:
     methods = {method for method in dir(getattr(clients, f"Async{name}")) if not method.startswith("_")}
     assert methods <= set(dir(getattr(clients, name)))
+
+
+async def test_any_request_finds_its_method_and_stays_as_it_is(rider) -> None:
+    request = job_service_pb2.PlaceJobRequest(spec=ride(HERE, THERE))
+    first, second = [(await rider.call(request)).job for _ in range(2)]
+    assert (first.client_id, first.job_id != second.job_id) == ("ann", True)
+    assert request == job_service_pb2.PlaceJobRequest(spec=ride(HERE, THERE))
+    with pytest.raises(TypeError, match="use stream"):
+        await rider.call(job_service_pb2.WatchJobRequest(job_id=first.job_id))
+    with pytest.raises(TypeError, match="Job is not the request of a method"):
+        await rider.call(first)
+
+
+def test_the_request_of_every_method_names_that_method() -> None:
+    for method in METHODS.values():
+        assert method_of(GetMessageClass(method.input_type)()) is method

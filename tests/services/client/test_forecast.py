@@ -1,17 +1,14 @@
-"""Operators get a forecast over gRPC, in a terminal and as a chart. Couriers get advice."""
+"""Operators get a forecast. Couriers get advice."""
 
 from __future__ import annotations
 
-import asyncio
-import json
 from collections.abc import AsyncIterator
 from datetime import timedelta
 
 import pytest
-from typer.testing import CliRunner
 
+from gig.v1.oversight_service_pb2 import GetForecastRequest, SetZonesRequest
 from gig.v1.transparency_service_pb2 import EraseMyDataRequest
-from services.cli.main import app
 from services.client import AsyncOperatorClient, InvalidRequest, NotFound, ride
 from tests.support.clients import HERE, THERE
 from tests.support.signing import WALLET
@@ -30,47 +27,28 @@ async def operator(wire) -> AsyncIterator[AsyncOperatorClient]:
 
 
 async def test_jobs_count_for_their_area_unless_they_are_cancelled_at_once(market, rider, operator) -> None:
-    empty = await operator.forecast()
+    empty = await operator.call(GetForecastRequest())
     assert (len(empty.start_times), sum(empty.market.jobs), sum(empty.market.couriers)) == (168, 0, 0)
-    await operator.set_zones(ZONES)
+    await operator.call(SetZonesRequest(geojson=ZONES))
     jobs = [await rider.place(ride(pickup, THERE)) for pickup in (*[AIRPORT] * 4, HERE)]
     await rider.cancel(jobs[0])
     market.clock.wait(301)
     await rider.cancel(jobs[1])
 
-    week = await operator.forecast()
+    week = await operator.call(GetForecastRequest())
     airport, cell = week.areas
     assert (week.history_jobs, airport.area) == (4, "airport")
     assert sum(airport.jobs) == pytest.approx(3 * sum(cell.jobs), rel=0.01)
     assert sum(airport.jobs) + sum(cell.jobs) == pytest.approx(sum(week.market.jobs), rel=0.01)
     assert (cell.centre.latitude, cell.centre.longitude) == pytest.approx(HERE, abs=0.02)
-    assert list((await operator.forecast(cell.area)).areas) == [cell]
-    assert not any((await operator.forecast("pier")).areas[0].jobs)
-    strict = await operator.forecast(service_level_percent=99, max_wait=timedelta(0))
+    assert list((await operator.call(GetForecastRequest(area=cell.area))).areas) == [cell]
+    assert not any((await operator.call(GetForecastRequest(area="pier"))).areas[0].jobs)
+    strict = await operator.call(GetForecastRequest(service_level_percent=99, max_wait=timedelta(0)))
     assert strict.market.couriers[0] > week.market.couriers[0] > 0
     with pytest.raises(NotFound):
-        await operator.forecast("harbour")
+        await operator.call(GetForecastRequest(area="harbour"))
     with pytest.raises(InvalidRequest, match="service_level_percent"):
-        await operator.forecast(service_level_percent=100)
-
-
-async def test_the_command_prints_a_table_or_json_and_draws_a_chart(market, rider, tmp_path) -> None:
-    async def gig(*arguments: str) -> str:
-        server = ["--target", f"127.0.0.1:{market.port}", "--token", WALLET.token("operator", "olu")]
-        done = await asyncio.to_thread(CliRunner().invoke, app(), ["forecast", *server, *arguments])
-        assert done.exit_code == 0, done.output
-        return done.stdout
-
-    assert "no jobs" in await gig()
-    await rider.place(ride(HERE, THERE))
-    week = json.loads(await gig("--json", "--service-level", "95", "--chart", str(tmp_path / "week.html")))
-    area = week["areas"][0]["area"]
-    assert area in (tmp_path / "week.html").read_text("utf-8")
-    table = await gig("--service-level", "95")
-    assert f"{week['market']['jobs'][0]:.1f}/{week['market']['couriers'][0]}" in table
-    assert area in table
-    assert "shorter than a week" in table
-    assert f"Forecast for {area}: 90 % of jobs get a courier within 2 min" in await gig("--area", area, "--wait", "2")
+        await operator.call(GetForecastRequest(service_level_percent=100))
 
 
 async def test_a_courier_gets_advice_with_its_reason_and_erasure_removes_the_name(

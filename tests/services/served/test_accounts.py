@@ -8,6 +8,8 @@ from dispatcher import policy
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, SettleAccountRequest
+from gig.v1.pay_service_pb2 import GetStatementRequest
 from services.client import AsyncOperatorClient, AsyncRiderClient
 from tests.support.hand_market import hand_market
 from tests.support.signing import WALLET
@@ -35,13 +37,15 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
             await bo.report(job_id, step)
         bo.cut()
         money = (await olu.job(job_id)).money
-        listed = {one.person_id: one.balance.minor_units async for one in olu.open_accounts()}
+        listed = {
+            one.person_id: one.balance.minor_units for one in (await olu.call(ListOpenAccountsRequest())).accounts
+        }
         assert listed == {"shop": 100 - money.fare_minor_units, "bo": money.pay_minor_units - 100}
 
-        before = await olu.statement("bo")
+        before = await olu.call(GetStatementRequest(worker_id="bo"))
         assert before.account.balance.minor_units == listed["bo"]
-        await olu.settle_account("bo", "PAYOUT-7", "weekly payout")
-        after = await olu.statement("bo")
+        await olu.call(SettleAccountRequest(person_id="bo", reference="PAYOUT-7", reason="weekly payout"))
+        after = await olu.call(GetStatementRequest(worker_id="bo"))
         assert (after.total, after.lines, after.tasks) == (before.total, before.lines, before.tasks)
         cash, payout = after.transfers
         assert (cash.job_id, cash.minor_units) == (job_id, -100)
@@ -57,9 +61,10 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         assert (await shop.account()).account.postponed_erasure == postponed
         (item,) = await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE)
         assert item.sentence.startswith("Person shop has asked for erasure, and owes $")
-        await olu.settle_account("shop", "INV-1", "bank transfer", request_id="paid")
+        payment = SettleAccountRequest(request_id="paid", person_id="shop", reference="INV-1", reason="bank transfer")
+        await olu.call(payment)
         assert [line.rule for line in (await shop.account()).transfers] == ["", "INV-1"]
         assert (await shop.erase_my_data()).pseudonym
         assert await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
-        await olu.settle_account("shop", "INV-1", "bank transfer", request_id="paid")  # a repeated call
+        await olu.call(payment)  # a repeated call
         assert not any(b"shop" in event.SerializeToString() for event in await market.log())

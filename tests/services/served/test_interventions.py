@@ -123,7 +123,7 @@ async def test_a_refund_returns_a_job_that_has_left_the_memory_and_a_refusal_nam
         assert (result.error_field, result.HasField("job")) == ("refund_minor_units", False)
 
 
-async def test_commands_say_when_a_job_expires_or_begins_and_how_to_release_held_money(served) -> None:
+async def test_commands_say_when_a_job_expires_or_begins(served) -> None:
     async with served as market:
 
         async def gig(*arguments: str) -> str:
@@ -132,15 +132,6 @@ async def test_commands_say_when_a_job_expires_or_begins_and_how_to_release_held
             outcome = await asyncio.to_thread(CliRunner().invoke, app(), [*arguments, *at], env=env)
             assert outcome.exit_code == 0, outcome.stderr
             return outcome.stdout
-
-        bo, job_id = await accepted(market)
-        for step in ("PICKED_UP", "FAILED"):
-            await bo.report(job_id, step)
-        bo.cut()
-        listed = await gig("review", "list")
-        assert "held money, pay $" in listed
-        assert "Release the money: gig review decide REVIEW --outcome overturned" in listed
-        assert "Refuse the money: gig review decide" in await gig("review", "claim")
 
         far = (HERE[0] + 1, HERE[1])
         first, second = [(await market.jobs.PlaceJob(place_request(name, far))).job.job_id for name in ("cy", "di")]

@@ -28,6 +28,8 @@ from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.months import AMOUNTS
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, months_pb2
+from gig.v1.months_pb2 import ListMonthLinesRequest
+from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, SettleAccountRequest
 from services.client import AsyncOperatorClient, AsyncRiderClient, CallError
 from services.worker.methods import months
 from tests.services.served.test_held_money import decide
@@ -146,7 +148,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
             await decide(coop.market, f"ria-{number}", "OVERTURNED")
         case ("erase",) if not queries.reviews(coop.market.host.served.market):
             with suppress(CallError):
-                await coop.olu.settle_account(client_id, "INV-9", "leaves")
+                await coop.olu.call(SettleAccountRequest(person_id=client_id, reference="INV-9", reason="leaves"))
             target, token = f"127.0.0.1:{coop.market.port}", WALLET.token("client", client_id)
             async with AsyncRiderClient(target, client_id, token) as client:
                 await client.erase_my_data()
@@ -156,7 +158,9 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
             month = MONTHS[max(MONTHS.index((await coop.olu.month()).month) - back, 0)]
             await coop.settle(month, person_id, part_minor_units=part, release=release)
         case "account", person_id, part:
-            await coop.olu.settle_account(person_id, "T-1", "paid", part)
+            await coop.olu.call(
+                SettleAccountRequest(person_id=person_id, reference="T-1", reason="paid", minor_units=part)
+            )
 
 
 def earned(amounts: months_pb2.MonthAmounts) -> int:
@@ -197,7 +201,9 @@ async def test_months_equal_the_ledger_and_settled_periods_never_change(coop, on
         assert await settled_periods(here) == settled
         log = await here.market.log()
         found = {month: await here.olu.month(month) for month in MONTHS}
-        lines = {month: [line async for line in here.olu.month_lines(month)] for month in MONTHS}
+        lines = {
+            month: (await here.olu.call(ListMonthLinesRequest(month=month, page_size=500))).lines for month in MONTHS
+        }
 
     ledger, violations = check_ledger(log)
     assert violations == []
@@ -241,7 +247,7 @@ async def test_what_follows_a_settlement_goes_to_the_next_period(coop) -> None:
         assert await here.open_amounts("2027-10") == [("shop", money.fare_minor_units), ("bo", money.pay_minor_units)]
 
         await asyncio.gather(*(here.olu.settle_month("2027-10", shown.periods, "paid") for _ in range(2)))
-        assert [account async for account in here.olu.open_accounts()] == []
+        assert not (await here.olu.call(ListOpenAccountsRequest())).accounts
         await here.tip(job_id)
         await here.olu.settle_month("2027-10", shown.periods, "a page that is out of date")
         assert await here.open_amounts("2027-10") == [("shop", 0), ("shop", 300), ("bo", 0), ("bo", 300)]
@@ -277,8 +283,14 @@ async def test_payments_without_a_month_settle_the_oldest_amounts_that_they_cove
         october = (await here.olu.job(await here.serve())).money.fare_minor_units
         await here.go_to("2027-11")
         november = (await here.olu.job(await here.serve())).money.fare_minor_units
-        await here.olu.settle_account("shop", "INV-1", "a first part", 100)
-        await here.olu.settle_account("shop", "INV-1", "the rest", 0 if is_whole else october - 100)
+        await here.olu.call(
+            SettleAccountRequest(person_id="shop", reference="INV-1", reason="a first part", minor_units=100)
+        )
+        await here.olu.call(
+            SettleAccountRequest(
+                person_id="shop", reference="INV-1", reason="the rest", minor_units=0 if is_whole else october - 100
+            )
+        )
         left = [(await here.olu.month(month, "shop")).totals[0].amounts.open for month in MONTHS[:2]]
         assert left == [0, 0 if is_whole else november]
 

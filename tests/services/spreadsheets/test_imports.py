@@ -14,6 +14,7 @@ from dispatcher import policy
 from dispatcher.market import queries
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 from services.cli.main import app
 from services.client import AsyncOperatorClient
 from services.client.messages import place_at
@@ -167,7 +168,7 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
 
     assert "--pickup is required" in (await gig("place", HOUSE))[1]
     async with AsyncOperatorClient(target, "olu", token) as operator:
-        await operator.set_profile(shop, place=place_at(ALDOSA))
+        await operator.call(SetProfileRequest(person_id=shop, place=place_at(ALDOSA)))
     assert "would cost $" in (await gig("place", HOUSE, "--preview"))[1]
     assert "--phone: " in (await gig("place", HOUSE, "--phone", "none"))[1]
     assert (await gig("place", HOUSE, "--stop", OTHER, "--cash", "12,50", "--contact", "Ann"))[0] == 0

@@ -22,6 +22,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
+from gig.v1.access_service_pb2 import SignOutRequest
 from load_tests.load.processes.cluster import LocalCluster, running_cluster
 from services.calls.caller import bearer
 from services.client import AsyncOperatorClient, AsyncRiderClient, NotAuthenticated
@@ -146,7 +147,7 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
         feeds = [await http.get(path, headers=headers) for path in ("/live/feed", "/me/feed")]
         assert [response.status for response in (over_http, *feeds)] == [200] * 3
 
-        await operator.sign_out("ivy")
+        await operator.call(SignOutRequest(person_id="ivy"))
         for stream in (watch, shift):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
                 await read_to_the_end(stream)

@@ -18,6 +18,7 @@ from playwright.async_api import Browser, Request, Route, expect
 
 from gig.v1 import job_pb2
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.access_service_pb2 import SignOutRequest
 from load_tests.load.processes.server import UNLIMITED, ServerProcess, data_directory, free_port
 from services.client import AsyncOperatorClient, AsyncRiderClient, Job, JobSpec, delivery, place
 from tests.support.browser import check_accessible
@@ -349,7 +350,7 @@ async def test_the_page_is_installable_and_says_what_keeps_it_from_working(shift
     await second.goto(page.url)
     await expect(page.get_by_text("You now work on another phone or in another window.")).to_be_visible()
     await page.close()
-    await shift.operator.sign_out(shift.courier_id)
+    await shift.operator.call(SignOutRequest(person_id=shift.courier_id))
     await expect(second.get_by_role("dialog")).to_contain_text("Your session on this device was ended")
     await expect(second.locator("#main")).to_be_hidden()
 

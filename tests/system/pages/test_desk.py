@@ -15,6 +15,7 @@ from playwright.async_api import Browser, Locator, Page, expect
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.browser import check_accessible
 from tests.support.kit import spec
 from tests.support.stream import CourierClient
@@ -54,9 +55,9 @@ async def jobs(desk: Desk) -> AsyncIterator[dict[str, job_pb.Job]]:
 
     Anna is en route, Jan's phone has died with a parcel on board, Marc has an offer, and Pau is offline.
     """
-    await desk.olu.set_profile("bakery", display_name="Forn Nou", roles=["client"])
+    await desk.olu.call(SetProfileRequest(person_id="bakery", display_name="Forn Nou", roles=["client"]))
     for courier_id, name in NAMES.items():
-        await desk.olu.set_profile(courier_id, display_name=name, roles=["courier"])
+        await desk.olu.call(SetProfileRequest(person_id=courier_id, display_name=name, roles=["courier"]))
 
     async def taken(courier: CourierClient, house: int, *steps: str) -> job_pb.Job:
         job = await order(desk, house)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import re
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
@@ -267,11 +268,11 @@ async def test_an_operator_pauses_new_jobs_in_a_zone_cancels_those_that_wait_and
     await desk.job("client-on-land", IN_ZONE)
 
 
-async def test_pages_and_commands_read_and_show_times_in_the_zone_of_the_market(desk, screen) -> None:
+async def test_pages_read_and_show_times_in_the_zone_of_the_market(desk, screen) -> None:
     day, panel = f"{datetime.now(UTC) + timedelta(days=20):%Y-%m-%d}", screen.locator("#subject")
-    options = (*at(desk.process), "--operator", "olu", "--reason", "a flood")
-    paused = await run_gig("zones", "pause", ZONE, "--until", f"{day}T18:00", *options)
-    assert f"until {day} 18:00:00 UTC-09:30" in paused.stdout
+    options, zone = (*at(desk.process), "--operator", "olu"), {"zone": ZONE, "reason": "a flood"}
+    pause = json.dumps(zone | {"until_time": f"{day}T18:00:00-09:30"})
+    await run_gig("call", "OperationsService/PauseIntake", pause, *options)
     await desk.open(screen, f"?zone={ZONE}")
     await expect(panel).to_contain_text("18:00 GMT-9:30")
     await expect(screen.locator("#clock")).to_contain_text("GMT-9:30")
@@ -279,7 +280,7 @@ async def test_pages_and_commands_read_and_show_times_in_the_zone_of_the_market(
     await expect(panel).to_contain_text("07:15 GMT-9:30")
     with pytest.raises(grpc.aio.AioRpcError, match=f"until {day} 07:15:00 UTC-09:30"):
         await desk.job("client-far-west", IN_ZONE)
-    await run_gig("zones", "resume", ZONE, *options)
+    await run_gig("call", "OperationsService/ResumeIntake", json.dumps(zone), *options)
 
 
 async def test_several_couriers_get_one_notice_together(desk, screen, name, here) -> None:

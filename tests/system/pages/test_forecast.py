@@ -1,20 +1,16 @@
-"""Operators see the next week at the desk and in a file. Free couriers get advice on their page."""
+"""Operators see the next week at the desk. Free couriers get advice on their page."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator
-from pathlib import Path
 
 import pytest
 from playwright.async_api import Browser, expect
-from typer.testing import CliRunner
 
-from services.cli.main import app
 from tests.support.browser import check_accessible
 from tests.system.pages.charts import drawn
 from tests.system.pages.conftest import PATIENCE
-from tests.system.pages.desk import IN_ZONE, OPERATOR, TIME_ZONE, ZONE, Desk, running_desk
+from tests.system.pages.desk import IN_ZONE, TIME_ZONE, ZONE, Desk, running_desk
 
 pytestmark = pytest.mark.usefixtures("browser")
 
@@ -28,25 +24,17 @@ async def desk() -> AsyncIterator[Desk]:
         yield desk
 
 
-async def test_the_page_and_the_file_show_jobs_and_couriers_of_each_hour(
-    desk: Desk, browser: Browser, tmp_path: Path
-) -> None:
-    server = ["--target", desk.process.target, "--token", desk.process.wallet.token("operator", OPERATOR)]
-    done = await asyncio.to_thread(CliRunner().invoke, app(), ["forecast", *server, "--chart", f"{tmp_path}/week.html"])
-    assert done.exit_code == 0, done.output
+async def test_the_desk_shows_jobs_and_couriers_of_each_hour(desk: Desk, browser: Browser) -> None:
     async with await browser.new_context() as context:
         context.set_default_timeout(PATIENCE)
         page = await context.new_page()
         await desk.open(page, "?tab=measures")
         await expect(page.locator("#forecast-text")).to_contain_text("90 % of jobs get a courier within 5 min")
-        for chart_id in ("forecast-chart", "chart"):
-            if chart_id == "chart":
-                await page.goto((tmp_path / "week.html").as_uri())
-            bars = await drawn(page, chart_id)
-            assert len(bars.sizes) == 2 * 168
-            assert bars.inside
-            await expect(page.locator(f"#{chart_id}")).to_contain_text(TIME_ZONE)
-            await expect(page.locator(f"#{chart_id}")).to_contain_text(ZONE)
+        bars = await drawn(page, "forecast-chart")
+        assert len(bars.sizes) == 2 * 168
+        assert bars.inside
+        await expect(page.locator("#forecast-chart")).to_contain_text(TIME_ZONE)
+        await expect(page.locator("#forecast-chart")).to_contain_text(ZONE)
 
 
 async def test_a_free_courier_gets_advice_with_its_reason_in_their_language(desk: Desk, browser: Browser) -> None:

@@ -97,19 +97,19 @@ async def test_an_invitation_opens_its_market_once_and_the_page_tells_of_a_sign_
 
     async def gig(*words: str) -> Any:
         at = ("--target", server.target, "--market", "paris", "--token", server.wallet.token("operator", "olu"))
-        outcome = await asyncio.to_thread(CliRunner().invoke, app(), [*words, *at, "--json"])
+        outcome = await asyncio.to_thread(CliRunner().invoke, app(), [*words, *at])
         assert outcome.exit_code == 0, outcome.output
         return json.loads(outcome.stdout)
 
-    link = (await gig("invite", role, "ivy"))["link"]
+    link = (await gig("invite", role, "ivy", "--json"))["link"]
     await page.goto("about:blank")
     await page.context.clear_cookies()
     await page.goto(link)
     await expect(page.locator("#menu")).to_contain_text(f"Signed in as {role} ivy")
     await expect(page.locator("#connection")).to_have_class("live")
     await expect(page).to_have_url(markets.address(path))
-    (device,) = await gig("devices", "ivy")
-    await gig("sign-out", "ivy", "--device", device["device_id"])
+    (device,) = (await gig("call", "AccessService/ListDevices", '{"person_id": "ivy"}'))["devices"]
+    await gig("call", "AccessService/SignOut", json.dumps({"person_id": "ivy", "device_id": device["device_id"]}))
     await expect(page.locator("#sign-in .error")).to_contain_text("Your session on this device was ended.")
     assert not await page.context.cookies()
     await page.goto("about:blank")

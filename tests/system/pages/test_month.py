@@ -8,6 +8,8 @@ from pathlib import Path
 
 from playwright.async_api import Browser, expect
 
+from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
 from services.client import AsyncOperatorClient
 from tests.support.browser import check_accessible
 from tests.system.pages.conftest import PATIENCE
@@ -25,7 +27,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
     ):
         context.set_default_timeout(PATIENCE)
         page, bo = await context.new_page(), await desk.courier("bo", HERE)
-        await olu.set_profile("bakery", display_name="Boulangerie")
+        await olu.call(SetProfileRequest(person_id="bakery", display_name="Boulangerie"))
 
         async def deliver(number: int) -> int:
             job = await desk.job("bakery", HERE, number=number, reference=f"A-{number}")
@@ -60,7 +62,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         await page.get_by_role("button", name="Mark all as settled").click()
         await page.get_by_role("button", name="Confirm").click()
         await expect(row.locator(".badge")).to_contain_text("settled")
-        assert [account async for account in olu.open_accounts()] == []
+        assert not (await olu.call(ListOpenAccountsRequest())).accounts
         await check_accessible(page)
 
         async with page.expect_download() as download:

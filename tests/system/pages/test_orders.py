@@ -16,8 +16,10 @@ from playwright.async_api import Browser, Page, Route, expect
 
 from geo.travel.models import Profile
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.offer_pb2 import Offer
 from gig.v1.operations_lists_pb2 import JobFilter
+from gig.v1.people_service_pb2 import ListProfilesRequest, SetProfileRequest
 from load_tests.load.processes.server import ServerProcess, running_server
 from services.client import AsyncCourierClient, AsyncOperatorClient, Unavailable, delivery
 from services.client.messages import place_at
@@ -168,7 +170,9 @@ async def test_a_shop_imports_addresses_that_the_map_lacks_and_the_courier_gets_
 async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit) -> None:
     page, server, photo = visit.page, visit.server, io.BytesIO()
     segno.make("door").save(photo, kind="png")
-    job = await visit.operator.place_for("grocer", delivery(BIXES, beside(BIXES, 0, 4)))
+    job = (
+        await visit.operator.call(PlaceJobRequest(client_id="grocer", spec=delivery(BIXES, beside(BIXES, 0, 4))))
+    ).job
     await visit.sign_in("client", "grocer")
     await visit.press(f"#{job.number}")
     async with AsyncCourierClient(server.target, "bo", server.wallet.token("courier", "bo")) as courier:
@@ -189,7 +193,9 @@ async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit)
 async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: Visit) -> None:
     page = visit.page
     await page.route("**/maplibre-gl.js", lambda route: route.abort())  # the form works without its map
-    await visit.operator.set_profile("old", display_name="Old Mill", place=place_at(ALDOSA), roles=["client"])
+    await visit.operator.call(
+        SetProfileRequest(person_id="old", display_name="Old Mill", place=place_at(ALDOSA), roles=["client"])
+    )
     await visit.sign_in("operator", "ola")
     await visit.press("New order")
     await visit.choose("Client", "old", "Old Mill")
@@ -204,7 +210,7 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     await expect(page.locator(".price strong")).to_be_visible()
     await page.get_by_role("button", name="Place the order").dblclick()
     await expect(page.get_by_role("dialog")).to_contain_text("is placed")
-    (profile,) = [one async for one in visit.operator.profiles("client", "nuria")]
+    (profile,) = (await visit.operator.call(ListProfilesRequest(role="client", text="nuria"))).profiles
     (job,) = await visit.jobs(profile.person_id)
     assert (profile.phone, job.entered_by) == ("123 456", "ola")
     assert [stop.place.label for stop in job.spec.stops] == ["Carrer Major 5, AD100 Aldosa"]

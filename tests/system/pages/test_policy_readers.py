@@ -13,6 +13,7 @@ from playwright.async_api import Browser, Page, expect
 
 from dispatcher import policy
 from dispatcher.measures import CATALOGUE
+from gig.v1.transparency_service_pb2 import GetMarketMeasuresRequest
 from services.calls.access import PAGES
 from services.calls.caller import REPRESENTATIVE, bearer
 from services.client import AsyncOperatorClient
@@ -153,7 +154,7 @@ async def test_a_representative_reads_all_measures_of_a_busy_market_and_no_name(
         people = {one.courier.courier_id async for one in olu.find_couriers()}
         people |= {job.client_id async for job in olu.find_jobs()}
     async with AsyncOperatorClient(target, "rita", wallet.token(REPRESENTATIVE, "rita")) as rita:
-        while not (measures := await rita.market_measures()).measures:
+        while not (measures := await rita.call(GetMarketMeasuresRequest())).measures:
             earnings = page.locator("#earnings-text")
             await expect(earnings).not_to_have_text(await earnings.inner_text())  # the market has moved on
         responses = f"{measures} {await rita.policy()} {await rita.zones()}"

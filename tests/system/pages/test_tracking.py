@@ -7,6 +7,8 @@ from playwright.async_api import Browser, expect
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.rating_service_pb2 import ListRatingsRequest
 from services.client import AsyncOperatorClient
 from tests.support.browser import check_accessible
 from tests.support.map_tiles import write_tiles
@@ -27,8 +29,8 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         AsyncOperatorClient(server.target, "olu", WALLET.token("operator", "olu")) as operator,
         await browser.new_context(viewport={"width": 390, "height": 844}) as phone,
     ):
-        await operator.set_profile("shop", display_name="The Bakery")
-        await operator.set_profile("bo", display_name="Bo")
+        await operator.call(SetProfileRequest(person_id="shop", display_name="The Bakery"))
+        await operator.call(SetProfileRequest(person_id="bo", display_name="Bo"))
         order = place_request("shop", AT, kind=types_pb2.JOB_KIND_DELIVERY, proof=job_pb2.PROOF_KIND_CODE)
         job = (await job_rpc.JobServiceStub(channel).PlaceJob(order)).job
         printed = await run_gig(
@@ -59,7 +61,7 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         await check_accessible(page)
         await page.get_by_role("button", name="Send rating").click()
         await expect(page.locator("#thanks")).to_have_text("Thank you for your rating.")
-        assert [rating.stars async for rating in operator.ratings("bo")] == [4]
+        assert [rating.stars for rating in (await operator.call(ListRatingsRequest(person_id="bo"))).ratings] == [4]
 
         base, _, secret = link.partition("/track#")
         for path in ("/live/zones", "/live/markets"):

@@ -23,7 +23,7 @@ async def test_each_start_prints_a_new_link_until_an_operator_has_signed_in() ->
         earlier, link = folder.links()
         assert link.startswith(f"{folder.url}/#code=")
         assert [await sign_in(folder.url, one) for one in (earlier, link, link)] == [[], ["operator", "reviewer"], []]
-        assert "Birch Street 7" in await folder.gig("address", "search", "birch 7")
+        assert "Birch Street 7" in await folder.gig("call", "JobService/SearchAddresses", '{"text": "birch 7"}')
         assert folder.server.output_lines("only over HTTPS")
         assert not folder.server.output_lines("WARNING")
 

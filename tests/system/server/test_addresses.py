@@ -32,11 +32,13 @@ async def test_a_prepared_map_gives_its_market_addresses(tmp_path) -> None:
             async with http.post(url, json=body, headers=headers) as response:
                 return await response.json()
 
-        (found,) = json.loads(await gig("address", "search", "hosptal v", "--json"))["addresses"]
+        search = ("call", "JobService/SearchAddresses", '{"text": "hosptal v"}')
+        (found,) = json.loads(await gig(*search))["addresses"]
         assert found["place"]["label"] == "Hospital Vell, Aldosa"
-        assert "Carrer Major 5, AD100 Aldosa" in await gig("address", "at", "42.5,1.501")
-        assert "No address found" in await gig("address", "at", "-42.5,1.501")
-        assert "--geocoder" in await gig("address", "search", "hosptal", market="plain")
+        near, far = (json.dumps({"position": {"latitude": north, "longitude": 1.501}}) for north in (42.5, -42.5))
+        assert "Carrer Major 5, AD100 Aldosa" in await gig("call", "JobService/ReverseGeocode", near)
+        assert await gig("call", "JobService/ReverseGeocode", far) == "{}\n"
+        assert "--geocoder" in await gig(*search, market="plain")
         assert "quote" in await quote("Carrer Major 7")
         candidates = (await quote("Carrer Major 5"))["details"][-1]
         assert (candidates["type"], candidates["debug"]["field"]) == ("gig.v1.AddressCandidates", "spec.pickup.address")

@@ -1,4 +1,4 @@
-"""`gig job`, `gig courier` and `gig attention` show operators what happens on a running server."""
+"""`gig job` and `gig courier` show operators what happens on a running server."""
 
 from __future__ import annotations
 
@@ -38,8 +38,6 @@ async def test_a_job_and_its_courier_are_found_with_their_histories(server, jobs
     assert [entry["event"] for entry in history][::-1][:3] == ["courier_online", "offer_made", "offer_answered"]
 
 
-async def test_the_attention_list_is_printed_and_unknown_states_are_named(server) -> None:
-    outcome = await run_gig("attention", *at(server), "--json")
-    assert "items" in json.loads(outcome.stdout)
+async def test_unknown_states_are_named(server) -> None:
     outcome = await run_gig("job", "list", *at(server), "--state", "lost")
     assert (outcome.exit_code, "known values: quoted" in outcome.stderr) == (2, True)

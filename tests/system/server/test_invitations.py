@@ -10,6 +10,7 @@ import pytest
 
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1.access_service_pb2 import ListDevicesRequest, SignOutRequest
 from load_tests.load.processes.server import ServerProcess
 from services.calls.caller import bearer
 from services.client import AsyncOperatorClient
@@ -41,9 +42,9 @@ async def test_a_link_works_once_and_its_device_renews_until_it_is_signed_out(se
         assert first != second == await exchange(first)
         await http.post("/session", data=(await operator.invite("ivy", ["client"])).code)
         assert await viewer() == "ivy"
-        assert len(await operator.devices("ivy")) == 2
+        assert len((await operator.call(ListDevicesRequest(person_id="ivy"))).devices) == 2
         async with http.get("/me/feed") as feed:
-            assert len(await operator.sign_out("ivy")) == 2
+            assert len((await operator.call(SignOutRequest(person_id="ivy"))).devices) == 2
             with pytest.raises(aiohttp.ClientPayloadError):
                 await feed.read()
         assert not await viewer()
@@ -58,8 +59,8 @@ async def test_a_sign_out_ends_the_streams_of_a_jwt(server: ServerProcess, every
         stub, request = courier_rpc.CourierServiceStub(channel), courier_pb.WatchOffersRequest(courier_id=name)
         stream = stub.WatchOffers(request, metadata=metadata)
         await stream.read()
-        (device,) = await operator.devices(name)
-        await operator.sign_out(name, "" if everywhere else device.device_id)
+        (device,) = (await operator.call(ListDevicesRequest(person_id=name))).devices
+        await operator.call(SignOutRequest(person_id=name, device_id="" if everywhere else device.device_id))
         for call in (stream, stub.WatchOffers(request, metadata=metadata)):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
                 await call.read()

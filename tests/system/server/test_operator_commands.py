@@ -1,9 +1,11 @@
-"""`gig job`, `gig courier` and `gig review` intervene in a running market, and preview what would happen."""
+"""`gig job`, `gig courier` and `gig call` intervene in a running market, and preview what would happen."""
 
 from __future__ import annotations
 
 import asyncio
 import json
+from functools import partial
+from typing import Any
 
 import grpc
 import pytest
@@ -18,6 +20,14 @@ from tests.support.stream import place_request
 async def run(server: ServerProcess, *arguments: str) -> Result:
     """Run an intervention of Olu."""
     return await gig(server, *arguments, "--operator", "olu", "--reason", "asked for")
+
+
+async def call(server: ServerProcess, method: str, *options: str, **fields: object) -> Any:
+    """Call a method, by default as Olu, and return its response. Raises RuntimeError with the text of a refusal."""
+    outcome = await gig(server, "call", method, json.dumps(fields), "--operator", "olu", *options)
+    if outcome.exit_code:
+        raise RuntimeError(outcome.stderr)
+    return json.loads(outcome.stdout)
 
 
 async def gig(server: ServerProcess, *arguments: str) -> Result:
@@ -82,16 +92,17 @@ async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, islan
 
 
 async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
-    assert (await run(server, "limits", "set", name, "--open-jobs", "1")).exit_code == 0
+    set_limits = partial(call, server, "OperationsService/SetClientLimits", client_id=name, reason="asked for")
+    await set_limits(limits={"open_jobs": 1})
     await jobs.PlaceJob(place_request(name, island))
     second = place_request(name, island)
     second.request_id = "second"
-    with pytest.raises(grpc.aio.AioRpcError, match=f"gig limits set {name} --open-jobs") as refused:
+    with pytest.raises(grpc.aio.AioRpcError, match=f"limit open_jobs of {name}") as refused:
         await jobs.PlaceJob(second)
     assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
-    shown = json.loads((await gig(server, "limits", "show", name, "--json")).stdout)
+    shown = (await call(server, "OperationsService/GetClientLimits", client_id=name))["status"]
     assert (shown["own_limits"], shown["open_job_count"]) == ({"open_jobs": 1}, 1)
-    assert "an operator" not in (await run(server, "limits", "reset", name)).stdout
+    assert not (await set_limits(reset_limits=True))["status"].get("own_limits")
     await jobs.PlaceJob(second)
 
 
@@ -108,8 +119,6 @@ async def test_money_and_admissions_have_commands(server, jobs, connect, name, i
     assert preview.stdout == f"{bo.courier_id}: {bo.courier_id} pays $5.00.\n", preview.stderr
     admitted = await run(server, "courier", "admit", bo.courier_id, "--document", "driving_licence:D-1:2099-12-31")
     assert admitted.exit_code == 0, admitted.stderr
-    suspended = await run(server, "courier", "suspend", bo.courier_id)
-    assert "is open" in suspended.stdout, suspended.stderr
 
 
 async def test_open_accounts_are_listed_settled_and_released(server, jobs, connect, name, island) -> None:
@@ -119,18 +128,19 @@ async def test_open_accounts_are_listed_settled_and_released(server, jobs, conne
     await bo.accept((await bo.offer()).offer_id)
     for step in ("PICKED_UP", "COMPLETED"):
         await bo.report(job_id, step)
-    assert "is owed $90.00" in (await gig(server, "account", "list")).stdout
-    too_much = await run(server, "account", "settle", bo.courier_id, "--amount", "91", "--reference", "R-1")
-    assert "gig: --amount: must be at most $90.00: no more is open" in too_much.stderr
-    settled = await run(server, "account", "settle", bo.courier_id, "--amount", "40", "--reference", "R-1")
-    assert settled.stdout.startswith(f"{bo.courier_id} owes $50.00 now"), settled.stderr
-    assert (await run(server, "account", "release", name)).stdout.startswith(f"{name} owes nothing now")
+    accounts = (await call(server, "OperationsService/ListOpenAccounts", page_size=500))["accounts"]
+    assert [one["balance"]["minor_units"] for one in accounts if one["person_id"] == name] == ["9000"]
+    settle = partial(call, server, "OperationsService/SettleAccount", reason="asked for")
+    with pytest.raises(RuntimeError, match=r"minor_units: must be at most 9000 \(\$90.00\): no more is open"):
+        await settle(person_id=bo.courier_id, minor_units=9100, reference="R-1")
+    settled = await settle(person_id=bo.courier_id, minor_units=4000, reference="R-1")
+    assert settled["account"]["balance"]["minor_units"] == "-5000"
+    assert "minor_units" not in (await settle(person_id=name, release=True))["account"]["balance"]
 
 
 async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jobs, connect, name, island) -> None:
-    flat = ("--kind", "ride", "--base", "4.50", "--per-km", "0", "--per-minute", "0", "--minimum", "0")
-    assert "own tariff, version 1" in (await run(server, "tariff", "set", name, *flat)).stdout
-    assert "$4.50" in (await gig(server, "tariff", "show", name)).stdout
+    set_tariff = partial(call, server, "OperationsService/SetClientTariff", client_id=name, reason="asked for")
+    assert (await set_tariff(fares=[{"kind": "JOB_KIND_RIDE", "base": 450}]))["tariff"]["fares"]
     bo = connect(f"{name}-bo")
     await bo.online(island)
     placed = await jobs.PlaceJob(place_request(name, island, collect_minor_units=9000, reference="A-17"))
@@ -139,27 +149,29 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
         await bo.report(placed.job.job_id, step)
     own = ("--person", name)
     assert "Total -$90.00, open -$90.00" in (await gig(server, "month", "show", *own)).stdout
-    assert "A-17" in (await gig(server, "month", "jobs", *own)).stdout
-    for command in ("show", "jobs"):
-        assert "$4.50" in (await gig(server, "month", command, *own)).stdout, "the fare was paid at once"
+    assert "A-17" in (await gig(server, "month", "export", *own, "--by-job")).stdout
+    assert "$4.50" in (await gig(server, "month", "show", *own)).stdout, "the fare was paid at once"
     assert ";USD;4,50;" in (await gig(server, "month", "export", *own, "--by-job", "--decimal-comma")).stdout
     assert "Marked $40.00" in (await run(server, "month", "settle", *own, "--amount", "40", "--yes")).stdout
     assert "Marked 1 period" in (await run(server, "month", "settle", *own, "--yes")).stdout
     assert "Nothing is open" in (await run(server, "month", "settle", *own)).stdout
-    assert "own tariff" not in (await run(server, "tariff", "reset", name)).stdout
+    assert "fares" not in (await set_tariff())["tariff"]
 
 
 async def test_a_review_is_opened_claimed_and_decided_by_another_person(server, name) -> None:
-    review_id = (await run(server, "review", "open", name)).stdout.split()[2]
-    listed = json.loads((await gig(server, "review", "list", "--limit", "10000", "--json")).stdout)
-    assert review_id in {review["review_id"] for review in listed["reviews"]}
-    assert (await gig(server, "review", "claim", review_id, "--operator", "olu")).exit_code == 1
+    opened = await call(server, "OversightService/OpenReview", subject_id=name, statement="asked for")
+    about = partial(call, server, review_id=opened["review"]["review_id"])
+    with pytest.raises(RuntimeError):
+        await about("OversightService/ClaimReview")
     for reviewer in (f"{name}-ria", f"{name}-sam"):  # some reviews need a second opinion
-        claimed = await gig(server, "review", "claim", review_id, "--reviewer", reviewer)
-        assert "Statement: asked for" in claimed.stdout, claimed.stderr
-        answer = ("--outcome", "overturned", "--compensation", "1.50", "--reason", "Nothing is wrong.", "--json")
-        decided = await gig(server, "review", "decide", review_id, "--reviewer", reviewer, *answer)
-        review = json.loads(decided.stdout)["review"]
+        who = ("--role", "reviewer", "--operator", reviewer)
+        assert (await about("OversightService/ClaimReview", *who))["review"]["statement"] == "asked for"
+        answer = {
+            "outcome": "REVIEW_OUTCOME_OVERTURNED",
+            "compensation_minor_units": 150,
+            "reason": "Nothing is wrong.",
+        }
+        review = (await about("OversightService/DecideReview", *who, **answer))["review"]
         if "outcome" in review:
             break
     assert (review["outcome"], review["compensation_minor_units"]) == ("REVIEW_OUTCOME_OVERTURNED", "150")
@@ -188,10 +200,8 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
         (["job", "cancel"], "name jobs by id, or select them"),
         (["courier", "end-shift"], "name couriers by id, or select them"),
         (["job", "cancel", "x", "--fault", "rain"], "known values: nobody, client, courier, platform"),
-        (["job", "retry", "--state", "lost"], "unknown state 'lost'"),
+        (["job", "retry", "--state", "lost"], "unknown value 'lost'"),
         (["courier", "admit", "x", "--document", "licence:1:soon"], "write it as 2027-03-31"),
-        (["zones", "pause", "x", "--until", "soon"], "write it as 2027-01-05T18:00Z"),
-        (["zones", "pause", "x", "--until", "0001-01-01T00:00+14:00"], "write it as 2027-01-05T18:00Z"),
         (["job", "refund", "x", "--amount", "0"], "--amount: must not be 0"),
         (["job", "refund", "x", "--amount", ""], "is not an amount in USD"),
         (["job", "refund", "x", "--amount", "nan"], "is not an amount in USD"),

@@ -175,15 +175,20 @@ async def test_a_paused_zone_is_announced_before_an_order(own: ServerProcess) ->
         oversight, jobs = rpc.OversightServiceStub(channel), job_rpc.JobServiceStub(channel)
         draw = pb.SetZonesRequest(request_id="paused", operator_id="op", geojson=collection(CITY))
         await oversight.SetZones(draw)
-        at = ("--target", own.target, "--data-dir", str(own.data_dir), "--operator", "op", "--reason", "flooded")
-        until = (datetime.now(UTC) + timedelta(days=20)).isoformat()
-        paused = await asyncio.to_thread(CliRunner().invoke, app(), ["zones", "pause", "city", "--until", until, *at])
+        at = ("--target", own.target, "--data-dir", str(own.data_dir), "--operator", "op")
+        zone = {"zone": "city", "reason": "flooded"}
+        pause = json.dumps(zone | {"until_time": (datetime.now(UTC) + timedelta(days=20)).isoformat()})
+        paused = await asyncio.to_thread(
+            CliRunner().invoke, app(), ["call", "OperationsService/PauseIntake", pause, *at]
+        )
         assert paused.exit_code == 0, paused.output
         ask = job_pb.GetAvailabilityRequest(client_id="ann", pickup={"latitude": 1.0, "longitude": 1.0}, kind=1)
         assert (await jobs.GetAvailability(ask)).pause.reason == "flooded"
         assert [pause.zone for pause in (await oversight.GetZones(pb.GetZonesRequest())).pauses] == ["city"]
         with pytest.raises(grpc.aio.AioRpcError, match="Reason: flooded"):
             await jobs.PlaceJob(place_request("ann", (1.0, 1.0), 9))
-        resumed = await asyncio.to_thread(CliRunner().invoke, app(), ["zones", "resume", "city", *at])
+        resumed = await asyncio.to_thread(
+            CliRunner().invoke, app(), ["call", "OperationsService/ResumeIntake", json.dumps(zone), *at]
+        )
         assert resumed.exit_code == 0, resumed.output
         assert not (await jobs.GetAvailability(ask)).HasField("pause")

@@ -136,13 +136,11 @@ async def test_a_job_is_found_by_its_number_and_its_reference(server, jobs, oper
 async def test_an_invitation_and_a_command_set_a_profile(server, name) -> None:
     await run_gig("invite", "courier", name, "--name", "Bo", "--phone", BO, *at(server))
     await run_gig("invite", "client", name, *at(server))
-    shown = await run_gig(
-        "profile", name, "--phone", "", "--pickup", "1.5,2.5", "--status", "self-employed", *at(server)
-    )
-    assert (
-        shown.stdout
-        == "Name: Bo\nUsual pickup: 1.5,2.5\nListed as: client, courier\nEmployment status: self employed\n"
-    )
+    change = json.dumps({"person_id": name, "phone": "", "employment_status": "EMPLOYMENT_STATUS_SELF_EMPLOYED"})
+    shown = await run_gig("call", "PeopleService/SetProfile", change, "--operator", "olu", *at(server))
+    profile = json.loads(shown.stdout)["profile"]
+    assert (profile["display_name"], profile.get("phone", ""), profile["roles"]) == ("Bo", "", ["client", "courier"])
+    assert profile["employment_status"] == "EMPLOYMENT_STATUS_SELF_EMPLOYED"
 
 
 async def test_a_profile_is_exported_and_an_erasure_removes_it_and_the_name_on_entered_jobs(

@@ -210,7 +210,7 @@ def test_every_way_to_place_a_job_meets_the_limit_until_an_operator_raises_it() 
     restored(bench)
     accept = commands.AcceptQuote(quote_id="quote", client_id="ann")
     for command in (commands.PlaceJob(job_id="third", client_id="ann", spec=spec()), accept):
-        with pytest.raises(ClientLimitReached, match="gig limits set ann --open-jobs") as refused:
+        with pytest.raises(ClientLimitReached, match="limit open_jobs of ann") as refused:
             bench.do(command)
         assert (refused.value.reason, refused.value.metadata["limit"]) == ("TOO_MANY_OPEN_JOBS", "2")
     bench.place("other", "cy")
@@ -242,7 +242,7 @@ def test_series_that_are_due_together_meet_the_limit_and_record_why() -> None:
     wanted = {"client_id": "ann", "spec": spec(pickup_after=timestamp(first_us)), "recurrence": DAILY}
     for name in ("a", "b"):
         bench.do(commands.CreateSeries(series_id=name, **wanted))
-    with pytest.raises(WrongState, match="gig limits set ann --series"):
+    with pytest.raises(WrongState, match="limit series of ann"):
         bench.do(commands.CreateSeries(series_id="c", **wanted))
     continued = [event.series_continued for event in bench.wait(86_400) if event.HasField("series_continued")]
     assert [bool(one.job_id) for one in continued] == [True, False]

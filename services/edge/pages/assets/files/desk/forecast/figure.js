@@ -1,4 +1,4 @@
-// The chart of a forecast, for the desk and for `gig forecast --chart`. It imports nothing, so that it works in a file.
+// The chart of a forecast.
 
 // The heat map has a row for this many of the largest areas.
 const MAX_ROWS = 15;

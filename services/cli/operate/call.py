@@ -1,0 +1,135 @@
+"""`gig call`: call any method of a running server with JSON, and describe the methods."""
+
+from __future__ import annotations
+
+import json
+import sys
+import textwrap
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import Annotated
+
+import typer
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.descriptor_pb2 import FieldDescriptorProto
+from google.protobuf.json_format import ParseDict, ParseError
+from google.protobuf.message import Message
+
+from dispatcher.core.messages import comments
+from dispatcher.core.validation.json_values import AS_STRINGS, json_violations
+from dispatcher.core.validation.rules import field_sentences
+from services.calls.methods import METHOD_TABLE, Method
+from services.cli.connection import RunningServer, with_server
+from services.cli.failures import USAGE, fail
+from services.cli.operate.finding import as_data
+from services.cli.server.token import RoleName
+
+Name = Annotated[
+    str, typer.Argument(metavar="SERVICE/METHOD", help="Such as JobService/GetJob.", show_default="list the methods")
+]
+Content = Annotated[str, typer.Argument(metavar="JSON", help="The request, or - to read it from standard input.")]
+Describe = Annotated[bool, typer.Option("--describe", help="Call nothing, and show the fields of the request.")]
+Role = Annotated[
+    RoleName | None,
+    typer.Option(help="The role in which you call. --operator gives your id in every role.", show_default="operator"),
+]
+# The width of descriptions, in characters.
+WIDTH = 100
+
+
+@with_server
+def call(
+    server: RunningServer, name: Name = "", content: Content = "{}", describe: Describe = False, role: Role = None
+) -> None:
+    """Call a method, and print its response as JSON. A stream prints a line for each message.
+
+    The command fills in request_id and your own id, if the request lacks them. Amounts are in minor units, such as
+    cents. For the next page of a list, send its next_page_token as page_token. For example:
+
+    gig call OperationsService/GetClientLimits '{"client_id": "bakery"}'
+    """
+    if not name:
+        for path, method in sorted(METHOD_TABLE.items()):
+            sentence = comments().get(method.descriptor.full_name, "").partition(". ")[0]
+            print(f"{path:<40}{textwrap.shorten(sentence, WIDTH - 40, placeholder='…')}".rstrip())
+        return
+    method = _method(name)
+    if describe:
+        print(*_description(method), sep="\n")
+        return
+    if method.descriptor.client_streaming:
+        fail(f"{name} needs a stream of requests: call WatchOffers, GoOnline and the other methods instead", USAGE)
+    request = _request(method, sys.stdin.read() if content == "-" else content)
+    changes = "request_id" in method.descriptor.input_type.fields_by_name
+    with server.client(role or "", changes=changes, names_options=False) as client:
+        if method.descriptor.server_streaming:
+            for response in client.stream(request):
+                print(json.dumps(as_data(response), ensure_ascii=False), flush=True)
+        else:
+            print(json.dumps(as_data(client.call(request)), ensure_ascii=False, indent=2))
+
+
+def _method(name: str) -> Method:
+    """Return the method with this name. End the command with the most similar ones if there is none."""
+    if name not in METHOD_TABLE:
+        names = {path: method.descriptor.name.lower() for path, method in METHOD_TABLE.items()}
+        nearest = get_close_matches(name.replace(".", "/").rpartition("/")[2].lower(), names.values(), n=1)
+        similar = " or ".join(path for path, short in names.items() if short in nearest)
+        fail(
+            f"there is no method {name!r}: {f'did you mean {similar}?' if similar else '`gig call` lists them'}", USAGE
+        )
+    return METHOD_TABLE[name]
+
+
+def _request(method: Method, text: str) -> Message:
+    """Return the request that a text holds. End the command if a field is unknown or has the wrong type."""
+    try:
+        content = json.loads(text)
+    except (ValueError, RecursionError) as error:
+        fail(f"the request is not JSON ({error}): put it in single quotes, and its names in double quotes", USAGE)
+    if not isinstance(content, dict):
+        fail('the request must be a JSON object, such as {"page_size": 10}', USAGE)
+    if violations := [": ".join(one) for one in json_violations(content, method.descriptor.input_type)]:
+        fail("\n".join([*violations, f"To see the fields, run: gig call {method.path} --describe"]), USAGE)
+    try:
+        return ParseDict(content, method.request_class())
+    except ParseError as error:
+        fail(str(error), USAGE)
+
+
+# --- Descriptions
+
+
+def _description(method: Method) -> Iterator[str]:
+    yield method.path
+    yield from _wrapped(comments().get(method.descriptor.full_name, ""), "")
+    yield f"Roles: {', '.join(sorted(method.access.roles))}\n"
+    yield from _fields(method.descriptor.input_type, "", set(AS_STRINGS))
+
+
+def _fields(message: Descriptor, margin: str, described: set[str]) -> Iterator[str]:
+    """Yield lines about each field, and about its own fields or values unless its type is ``described`` already."""
+    inner = f"{margin}    "
+    for field in message.fields:
+        yield f"{margin}{field.name}: {'list of ' if field.is_repeated else ''}{_type_name(field)}"
+        yield from _wrapped(" ".join([comments().get(field.full_name, ""), *field_sentences(field)]), inner)
+        kind = field.message_type or field.enum_type
+        if kind is None or kind.full_name in described:
+            continue
+        described.add(kind.full_name)
+        if isinstance(kind, Descriptor):
+            yield from _fields(kind, inner, described)
+        else:
+            for value in kind.values[1:]:
+                yield f"{inner}{value.name}"
+                yield from _wrapped(comments().get(f"{kind.full_name}.{value.name}", ""), f"{inner}    ")
+
+
+def _type_name(field: FieldDescriptor) -> str:
+    if (kind := field.message_type or field.enum_type) is None:
+        return FieldDescriptorProto.Type.Name(field.type).removeprefix("TYPE_").lower()
+    return AS_STRINGS[kind.full_name][1] if kind.full_name in AS_STRINGS else kind.name
+
+
+def _wrapped(text: str, margin: str) -> list[str]:
+    return textwrap.wrap(text.strip(), WIDTH, initial_indent=margin, subsequent_indent=margin)

@@ -1,0 +1,55 @@
+"""`gig invite`: sign a device in on a running server."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from pathlib import Path
+from typing import Annotated
+from urllib.parse import urlsplit
+
+import segno
+import typer
+
+from gig.v1.people_service_pb2 import SetProfileRequest
+from services.cli import options
+from services.cli.connection import RunningServer, with_server
+from services.cli.failures import USAGE, fail
+from services.cli.operate import finding
+
+PersonId = Annotated[str, typer.Argument(metavar="ID", help="Id of the person.", show_default=False)]
+Name = Annotated[str | None, typer.Option(help="The name that other people see.", show_default=False)]
+Phone = Annotated[str | None, typer.Option(help="The person's phone number.", show_default=False)]
+
+
+@with_server
+def invite(
+    server: RunningServer,
+    roles: Annotated[str, typer.Argument(metavar="ROLE", help="A role, or several with commas.", show_default=False)],
+    person_id: PersonId,
+    name: Name = None,
+    phone: Phone = None,
+    days: Annotated[float, typer.Option(min=0.00002, max=30, help="How long the link works.")] = 3,
+    qr: Annotated[Path | None, typer.Option(help="Write the QR code to this .svg or .png file.")] = None,
+    as_json: options.Json = False,
+) -> None:
+    """Print a link and a QR code that sign one device in, once."""
+    if qr is not None and (qr.suffix not in (".svg", ".png") or not qr.parent.is_dir()):
+        fail("--qr: name a .svg or .png file in a folder that exists", USAGE)
+    with server.client() as client:
+        invited = client.invite(person_id, roles.split(","), timedelta(days=days))
+        listed = {"client", "courier"} & set(invited.invitation.roles)
+        if listed or name or phone:
+            listed.update(client.profile(person_id).roles)
+            client.call(SetProfileRequest(person_id=person_id, display_name=name, phone=phone, roles=sorted(listed)))
+    image = segno.make_qr(invited.link)
+    if qr is not None:
+        image.save(str(qr), scale=8, light="white")
+    if as_json:
+        print(json.dumps(finding.as_data(invited)))
+        return
+    if qr is None:
+        image.terminal(compact=True)
+    print(f"{invited.link}\nThe link works once, until {invited.invitation.expire_time.ToDatetime():%F %R} UTC.")
+    if urlsplit(invited.link).hostname in ("127.0.0.1", "localhost", "::1"):
+        print("It opens only on the server's machine. Phones need HTTPS and public_url: see docs/guides/production.md.")
