@@ -17,7 +17,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import markets, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import access_service_pb2 as access_pb
-from services.calls.bus import MarketService, MemoryBus
+from services.calls.bus import MemoryBus
 from services.calls.call import Call
 from services.calls.caller import EDGE, OPERATOR, REVIEWER
 from services.edge.edge import Edge, EdgeConfig, edge_config
@@ -137,9 +137,9 @@ class Server:
             return
         for warning in _warnings(served, by_market, existing):
             log.warning("%s", warning)
-        bus = MemoryBus()
+        bus = MemoryBus(lambda name: name in served.runtimes and served.runtimes[name].host.served.accepting)
         for runtime in served.runtimes.values():
-            await bus.serve(entry_of(runtime.host), MarketService(runtime.calls, runtime.pictures))
+            await bus.serve(entry_of(runtime.host), runtime.calls)
         served.supervision.start(announce_new_zones(served.runtimes, bus.directory))
         edge = Edge(settings, config, bus, registry)
         await edge.start()

@@ -12,7 +12,7 @@ from dispatcher.core.errors import NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.call import Call
-from services.calls.worker import CourierConnection, LiveMarket, MarketCalls, Outbox
+from services.calls.worker import CourierConnection, MarketCalls, Outbox
 
 # --- The interface
 
@@ -51,14 +51,6 @@ class Directory(Protocol):
         """Add or replace the entry of a market, unless the existing entry has a higher epoch."""
 
 
-@dataclass(frozen=True, slots=True)
-class MarketService:
-    """What a worker offers for one market: its calls, and the state that pages show."""
-
-    calls: MarketCalls
-    live_market: LiveMarket
-
-
 class Subscription(Protocol):
     async def close(self) -> None:
         """Stop receiving. May be called twice."""
@@ -87,13 +79,13 @@ class Bus(Protocol):
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
         """Open a courier's stream. If the worker is lost, the outbox ends with NotServed."""
 
-    def live_market(self, market_id: str) -> LiveMarket:
-        """Return the state of the market that pages show."""
+    def accepting(self, market_id: str) -> bool:
+        """Return whether the market accepts calls now, as far as this process knows."""
 
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
         """Wait until a worker begins to serve the market, at most ``at_most_s`` wall seconds."""
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> Subscription:
+    async def serve(self, entry: MarketEntry, service: MarketCalls) -> Subscription:
         """Pass the calls of a market to this service, until the subscription is closed."""
 
     async def publish(self, subject: str, message: bytes) -> None:
@@ -131,26 +123,27 @@ class MemorySubscription:
 
 
 class MemoryBus:
-    """Implements services.calls.bus.Bus."""
+    """Implements services.calls.bus.Bus. ``is_ready``: returns whether a market that it serves accepts calls now."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_ready: Callable[[str], bool] = lambda _market_id: True) -> None:
+        self._is_ready = is_ready
         self.directory = MemoryDirectory()
         self.processes: Sequence[pb.Presence] = ()
-        self._services: dict[str, MarketService] = {}
+        self._services: dict[str, MarketCalls] = {}
         self._served = asyncio.Event()
         self._subscribers: list[tuple[list[str], Receive]] = []
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
-        return await self._service(market_id).calls.respond(call)
+        return await self._service(market_id).respond(call)
 
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        return self._service(market_id).calls.stream(call)
+        return self._service(market_id).stream(call)
 
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
-        return self._service(market_id).calls.connect(call, outbox)
+        return self._service(market_id).connect(call, outbox)
 
-    def live_market(self, market_id: str) -> LiveMarket:
-        return self._service(market_id).live_market
+    def accepting(self, market_id: str) -> bool:
+        return market_id in self._services and self._is_ready(market_id)
 
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
         with suppress(TimeoutError):
@@ -158,7 +151,7 @@ class MemoryBus:
                 while market_id not in self._services:
                     await self._served.wait()
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> MemorySubscription:
+    async def serve(self, entry: MarketEntry, service: MarketCalls) -> MemorySubscription:
         self._services[entry.market_id] = service
         await self.directory.put(entry)
         self._served.set()
@@ -186,7 +179,7 @@ class MemoryBus:
 
         return MemorySubscription(end)
 
-    def _service(self, market_id: str) -> MarketService:
+    def _service(self, market_id: str) -> MarketCalls:
         service = self._services.get(market_id)
         if service is None:
             raise NotServed(market_id)

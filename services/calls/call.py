@@ -31,9 +31,9 @@ class ConcurrencySlot(Protocol):
 
 @dataclass(slots=True)
 class Call(Generic[M]):
-    """A call of a method or page that the edge has authenticated, limited, validated and authorized.
+    """A call of a method that the edge has authenticated, limited, validated and authorized.
 
-    ``method``: Service/Method, or the path of a page. ``request``: the request as the edge has checked it; the bytes
+    ``method``: Service/Method, or an edge's own one. ``request``: the request as the edge has checked it; the bytes
     that arrived are gone. ``seconds_left``: wall seconds until the caller's deadline, None if there is none.
     ``market``: the market that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or
     empty. ``slot``: the call's concurrency slot at the edge, None for streams. ``language``: the code of the caller's

@@ -47,6 +47,7 @@ class Caller:
     ``markets``: the markets that the token names, or ALL_MARKETS. Only the edge knows them.
     ``device_id``: the device that holds the token. ``signed_in_s``: when the person signed in there; 0 if unknown.
     ``states_sign_in``: the token states that time (auth_time). Otherwise it is the token's own, which a renewal moves.
+    ``is_visitor``: the caller has no token. Only the edge knows it.
     """
 
     role: str
@@ -57,6 +58,7 @@ class Caller:
     device_id: str = ""
     signed_in_s: float = 0.0
     states_sign_in: bool = False
+    is_visitor: bool = False
     _principal: str = field(default="", init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -78,3 +80,8 @@ class Caller:
 
 # The caller that an edge uses for its own requests to a market.
 EDGE = Caller(OPERATOR, "edge")
+
+
+def visitor(address: str) -> Caller:
+    """Return the caller without a token at an IP address. In the methods for visitors, it sees what researchers see."""
+    return Caller(RESEARCHER, f"(visitor {address})", markets=frozenset({ALL_MARKETS}), is_visitor=True)

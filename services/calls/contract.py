@@ -14,6 +14,7 @@ from gig.v1 import (
     job_service_pb2,
     operations_service_pb2,
     oversight_service_pb2,
+    page_service_pb2,
     pay_service_pb2,
     people_service_pb2,
     rating_service_pb2,
@@ -32,6 +33,7 @@ SERVICES: Mapping[str, ServiceDescriptor] = {
         operations_service_pb2,
         access_service_pb2,
         people_service_pb2,
+        page_service_pb2,
     )
     for name, service in module.DESCRIPTOR.services_by_name.items()
 }

@@ -14,7 +14,7 @@ from google.protobuf.message_factory import GetMessageClass
 from dispatcher.core.complete import complete
 from dispatcher.core.messages import value_name
 from gig.v1 import options_pb2 as options_pb
-from services.calls.access import PAGES, About, Rule
+from services.calls.access import About, Rule
 from services.calls.caller import COURIER
 from services.calls.contract import METHODS, path_of
 
@@ -64,5 +64,5 @@ SEARCH = METHOD_TABLE["JobService/SearchAddresses"].serving
 
 
 def rule_of(path: str) -> Rule:
-    """Return the access rule of a method (Service/Method) or of a page. Raises KeyError."""
-    return METHOD_TABLE[path].access if path in METHOD_TABLE else PAGES[path]
+    """Return the access rule of a method (Service/Method). Raises KeyError."""
+    return METHOD_TABLE[path].access

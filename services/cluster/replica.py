@@ -18,7 +18,6 @@ from dispatcher.core.errors import DispatchError, MarketHeld, StaleWriter
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import LogStore
 from gig.v1 import bus_pb2 as pb
-from services.calls.bus import MarketService
 from services.cluster.bus.nats_bus import NatsBus
 from services.cluster.bus.worker_side import MarketOnBus
 from services.runtime.logs import redact_error, redacted_traceback
@@ -270,7 +269,7 @@ class Replica:
         self._ended.clear()
         entry = entry_of(runtime.host, self._worker_id)
         try:
-            served = await self._bus.serve(entry, MarketService(runtime.calls, runtime.pictures))
+            served = await self._bus.serve(entry, runtime.calls)
         except BaseException as error:  # also if this worker must leave the market to others now
             await self._markets.give_up(self.market_id)
             if not isinstance(error, Exception):

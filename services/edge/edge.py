@@ -28,7 +28,6 @@ from services.edge.http_server import HttpOptions, HttpServer
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.router import Router
 from services.edge.pages.base_map import BaseMaps, base_maps
-from services.edge.pages.live_feed import MAX_PER_PERSON, FeedLimit, FeedLimits
 from services.edge.pages.redirects import Redirects
 from services.edge.serve import CallMetrics
 from services.runtime import process
@@ -56,7 +55,6 @@ class EdgeConfig:
     quotas: Quotas
     grpc_connections: int
     http_limits: HttpLimits
-    feed_limits: FeedLimits
     token_required: frozenset[str]
     base_maps: BaseMaps
 
@@ -77,10 +75,6 @@ def edge_config(settings: Settings) -> EdgeConfig:
         ),
         grpc_connections=grpc_connections,
         http_limits=http_limits,
-        feed_limits=FeedLimits(
-            anonymous=FeedLimit(settings.anonymous_viewers, settings.anonymous_viewers_per_address),
-            people=FeedLimit(settings.viewers, MAX_PER_PERSON),
-        ),
         token_required=settings.token_required,
         base_maps=base_maps(settings),
     )
@@ -162,7 +156,8 @@ class Edge:
         http_options = HttpOptions(
             token_required=config.token_required,
             limits=config.http_limits,
-            feed_limits=config.feed_limits,
+            visitors=settings.anonymous_viewers,
+            visitors_per_address=settings.anonymous_viewers_per_address,
             web_origins=settings.web_origins,
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,

@@ -14,21 +14,20 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import NotAllowed
+from dispatcher.measures import CATALOGUE
 from gig.v1 import bus_pb2 as pb
 from services.calls import access
 from services.calls.tracing import traced
 from services.edge.admit import AdmissionControl
 from services.edge.connect import methods, openapi, tracking
-from services.edge.connect.methods import Backend
+from services.edge.connect.methods import Backend, StreamLimits
 from services.edge.connect.streams import Shutdown
 from services.edge.http import requests
 from services.edge.http.connections import Connections, HttpLimits, connection_of
 from services.edge.limits.limits import OpenStreams
 from services.edge.markets.router import Router
-from services.edge.pages import assets, cookies, live_markets, sign_in
+from services.edge.pages import assets, cookies, sign_in
 from services.edge.pages.base_map import BaseMaps
-from services.edge.pages.live_feed import FeedLimits, OpenFeeds
-from services.edge.pages.live_markets import LivePages
 from services.edge.pages.redirects import CALLBACK, START, Redirects
 from services.edge.pages.sign_in import LoginCodes
 from services.edge.serve import CallMetrics
@@ -89,8 +88,11 @@ OPEN_BY_SETTING = {
 # The streets need no token under any setting: they hold no personal data, and the holders of tracking links have none.
 STREETS = ("live/map", "live/tiles/")
 
-# The largest share of the connections for streams of calls. The others stay free for calls and pages.
-STREAMS_SHARE = 0.5
+# The largest share of the connections for streams of calls, and a further share for those of privileged roles. The
+# others stay free for calls and pages.
+STREAMS_SHARE, STAFF_STREAMS_SHARE = 0.5, 0.2
+# What the pages say about each measure.
+MEASURE_TEXTS = ("slug", "number", "name", "unit", "text", "formula", "source")
 # The rate limit charges /metrics as this many requests, because it takes that much longer to render.
 METRICS_COST = 10
 
@@ -101,12 +103,13 @@ class HttpOptions:
 
     ``web_origins``: the sites whose browser apps may call the methods. ``certificate_required``: whether apps need a
     client certificate to call methods. The pages never need one. ``public_url``: the setting of this name.
-    ``redirects``: None without an identity provider.
+    ``redirects``: None without an identity provider. ``visitors``: how many streams may be open without a token.
     """
 
     token_required: frozenset[str]
     limits: HttpLimits
-    feed_limits: FeedLimits
+    visitors: int
+    visitors_per_address: int
     web_origins: tuple[str, ...]
     certificate_required: bool
     base_maps: BaseMaps
@@ -127,14 +130,19 @@ class HttpServer:
         self._connections = Connections(limits, self._limits.count_refused)
         self._token_required = options.token_required
         self._router, self._registry, self._base_maps = router, registry, options.base_maps
-        self._live = live = LivePages(router, OpenFeeds(options.feed_limits, self._limits.count_refused))
         self._shutdown = Shutdown()
-        most_streams = max(int(limits.connections * STREAMS_SHARE), 1)
+        people, staff = (max(int(limits.connections * share), 1) for share in (STREAMS_SHARE, STAFF_STREAMS_SHARE))
+        count_refused = self._limits.count_refused
         backend = Backend(
             worker=traced(router, "edge"),
             admission=admission,
             metrics=call_metrics,
-            streams=OpenStreams(most_streams, most_streams, self._limits.count_refused),
+            streams=StreamLimits(
+                visitors=OpenStreams(options.visitors, options.visitors_per_address, count_refused),
+                people=OpenStreams(people, people, count_refused),
+                staff=OpenStreams(staff, staff, count_refused),
+            ),
+            admits_visitors="live" not in options.token_required,
             shutdown=self._shutdown,
             send_s=limits.request_s,
         )
@@ -150,16 +158,11 @@ class HttpServer:
                 web.get("/healthz", self._healthz),
                 web.get("/readyz", self._readyz),
                 web.get("/openapi.json", openapi.openapi),
-                web.get("/live/feed", live.live_feed),
-                web.get("/live/markets", live.markets),
-                web.get("/live/catalogue", live_markets.catalogue),
-                web.get("/live/zones", self._zones),
-                web.get("/live/past", live.past),
+                web.get("/live/markets", self._markets),
+                web.get("/live/catalogue", _catalogue),
                 web.get("/live/map", self._map),
                 web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", self._tile),
-                web.get("/live/decisions/{decision_id}", live.offer),
                 web.post("/track/job", partial(tracking.track, router)),
-                web.get("/me/feed", live.worker_feed),
                 web.get("/session", sign_in.session),
                 web.post("/session", sign_in.sign_in),
                 web.delete("/session", sign_in.sign_out),
@@ -199,7 +202,6 @@ class HttpServer:
         if self._listener is not None:
             self._listener.close()
         self._shutdown.begin()
-        await self._live.stop()
         await self._runner.cleanup()
 
     @web.middleware
@@ -219,15 +221,12 @@ class HttpServer:
         cookies.check_origin(request, for_apps=path in methods.CONTRACT_PATHS or path == "session/token")
         if path in access.PAGES and request.method != "DELETE":
             await sign_in.check_signed_in(request)
-        rule = access.PAGES.get(path)
+        roles = access.PAGES.get(path)
         name = OPEN_BY_SETTING.get(path.partition("/")[0])
-        if rule is not None and name in self._token_required and not path.startswith(STREETS):
-            sign_in.check_role(request, rule.all)
+        if roles is not None and name in self._token_required and not path.startswith(STREETS):
+            sign_in.check_role(request, roles)
             if name == "metrics" and self._router.market_ids(caller) != self._router.market_ids():
                 raise NotAllowed("NOT_YOUR_MARKET", f"{request.path} covers all markets: use a token for all of them")
-        if path.endswith("/feed") and sign_in.viewer_of(request) is not None:
-            async with sign_in.until_signed_out(request):
-                return await handler(request)
         return await handler(request)
 
     async def _metrics_page(self, request: web.Request) -> web.Response:
@@ -245,8 +244,8 @@ class HttpServer:
         ready = self._router.ready
         return web.Response(text="ready\n" if ready else "not ready\n", status=200 if ready else 503)
 
-    async def _zones(self, request: web.Request) -> web.Response:
-        return await live_markets.zones(self._live.market(request))
+    async def _markets(self, request: web.Request) -> web.Response:
+        return web.json_response(self._router.market_ids(sign_in.viewer_of(request)))
 
     async def _map(self, request: web.Request) -> web.Response:
         return await self._base_maps.describe(self._market_of_map(request), request)
@@ -255,9 +254,16 @@ class HttpServer:
         return await self._base_maps.tile(self._market_of_map(request), request)
 
     def _market_of_map(self, request: web.Request) -> str:
-        if sign_in.viewer_of(request) is None:
-            return tracking.market_for_anybody(self._router, requests.market_named(request))
-        return self._live.market_id(request)
+        market_id, viewer = requests.market_named(request), sign_in.viewer_of(request)
+        if viewer is None:
+            return tracking.market_for_anybody(self._router, market_id)
+        return self._router.market_to_show(market_id, viewer)
+
+
+async def _catalogue(_request: web.Request) -> web.Response:
+    return web.json_response(
+        [{name: getattr(one, name) for name in MEASURE_TEXTS} | {"family": one.family.value} for one in CATALOGUE]
+    )
 
 
 def _page_of(resource: web.AbstractResource | None) -> str:

@@ -463,14 +463,11 @@ class Settings(BaseSettings):
     http_body_seconds: Seconds = Field(
         10, description="Time limit to receive the body of an HTTP request. Photos and zones get more."
     )
-    anonymous_viewers: Annotated[int, Unit("live feeds")] = Field(
-        100, ge=0, description="Live feeds that may be open without a token."
+    anonymous_viewers: Annotated[int, Unit("streams")] = Field(
+        100, ge=0, description="Streams of the desk that may be open without a token."
     )
-    anonymous_viewers_per_address: Annotated[int, Unit("live feeds")] = Field(
-        50, ge=0, description="Live feeds that may be open without a token from one address."
-    )
-    viewers: Annotated[int, Unit("live feeds")] = Field(
-        300, ge=1, description="Live feeds that clients and couriers may have open. Staff have 100 more."
+    anonymous_viewers_per_address: Annotated[int, Unit("streams")] = Field(
+        50, ge=0, description="Streams of the desk that may be open without a token from one address."
     )
     snapshot_every: Annotated[int, Unit("events")] = Field(
         SNAPSHOT_EVERY,

@@ -19,7 +19,7 @@ from services.addresses.ranking import Source
 from services.calls.call import Call
 from services.calls.contract import METHODS, SERVICES, path_of, python_name
 from services.calls.tracing import traced
-from services.calls.worker import Outbox
+from services.calls.worker import SESSION, TRACK, Outbox
 from services.routing.router import Routers
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
@@ -29,6 +29,7 @@ from services.runtime.warm_process import WarmProcess
 from services.spreadsheets.reader import OrderReader
 from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
+from services.worker.host import devices
 from services.worker.host.responses import Recipient, finish, record_accesses
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
 from services.worker.methods.access_service import AccessService
@@ -38,6 +39,7 @@ from services.worker.methods.job_service import JobService
 from services.worker.methods.no_offers import NoOffers
 from services.worker.methods.operations_service import OperationsService
 from services.worker.methods.oversight_service import OversightService
+from services.worker.methods.page_service import PageService
 from services.worker.methods.pay_service import PayService
 from services.worker.methods.people_service import PeopleService
 from services.worker.methods.rating_service import RatingService
@@ -50,7 +52,6 @@ from services.worker.recovery.snapshots import Snapshots
 from services.worker.streams.connection import Connection
 from services.worker.views.attention_sources import AttentionLimits
 from services.worker.views.past import PastPictures
-from services.worker.views.pictures import MarketPictures
 
 # --- Calls
 
@@ -68,6 +69,7 @@ _FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
             OperationsService,
             AccessService,
             PeopleService,
+            PageService,
         )
         for method in SERVICES[service.__name__].methods
         if hasattr(service, python_name(method))
@@ -85,6 +87,7 @@ class MarketWorker:
         self,
         host: MarketHost,
         transparency: TransparencyService,
+        past: PastPictures,
         zone_reader: ZoneReader,
         order_reader: OrderReader,
         address_source: Source | None,
@@ -101,6 +104,7 @@ class MarketWorker:
             PeopleService(served),
             PayService(served),
             transparency,
+            PageService(host.overview, past),
             OversightService(host.overview, zone_reader, matchers),
             OperationsService(served, host.live_jobs, host.sessions, host.courier_views),
         )
@@ -108,9 +112,16 @@ class MarketWorker:
         self._methods: Mapping[str, Callable[[Call[Any]], Any]] = {
             path: getattr(by_class[service], function) for path, (service, function) in _FUNCTIONS.items()
         }
+        tracker = Tracker(served, host.courier_views)
+        self._edge_methods: Mapping[str, Callable[[Call[Any]], Awaitable[Message]]] = {
+            SESSION: lambda call: devices.respond(served, call.request, call.caller),
+            TRACK: lambda call: tracker.track(call.request),
+        }
 
     async def respond(self, call: Call[Any]) -> bytes:
         """Carry out a call with one response."""
+        if call.method in self._edge_methods:
+            return (await self._edge_methods[call.method](call)).SerializeToString()
         self._served.sign_outs.check(call.caller)
         await self._addresses.locate(call)
         return await self._finished(call, await self._methods[call.method](call))
@@ -178,7 +189,7 @@ def _address_source(config: MarketConfig, shared: SharedParts) -> Source | None:
 class MarketRuntime:
     """Serves one market.
 
-    ``calls``: carries out the calls that the edge passes on. ``pictures``: the state that pages show.
+    ``calls``: carries out the calls that the edge passes on.
     ``began_s``: the monotonic time at which this process began to load the market.
     """
 
@@ -197,12 +208,11 @@ class MarketRuntime:
         no_offers = NoOffers(dsn, config.table, shared.rerun_process)
         transparency = TransparencyService(host.served, host.readings, no_offers, self._erasures, dsn)
         self._addresses = _address_source(config, shared)
+        past = PastPictures(dsn, shared.past_process)
         worker = MarketWorker(
-            host, transparency, shared.zone_reader, shared.order_reader, self._addresses, settings.matchers
+            host, transparency, past, shared.zone_reader, shared.order_reader, self._addresses, settings.matchers
         )
         self.calls = traced(worker, "worker", config.market_id)
-        tracker = Tracker(host.served, host.courier_views)
-        self.pictures = MarketPictures(host.overview, PastPictures(dsn, shared.past_process), tracker.track)
         self.began_s = monotonic()
 
     async def start_after_others(

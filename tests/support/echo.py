@@ -9,8 +9,7 @@ from typing import Any
 from dispatcher.core.errors import NotFound
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.call import Call
-from services.calls.caller import Caller
-from services.calls.worker import Outbox, Picture
+from services.calls.worker import EDGE_REQUESTS, Outbox
 
 
 class Echo:
@@ -24,6 +23,8 @@ class Echo:
 
     async def respond(self, call: Call[Any]) -> bytes:
         self.calls.append(call)
+        if call.method in EDGE_REQUESTS:
+            return b""
         if call.request.job_id == "unknown":
             raise NotFound("job", "unknown")
         if call.request.job_id == "broken":
@@ -64,34 +65,6 @@ class EchoConnection:
 
     def close(self) -> None:
         self.closed.set()
-
-
-class Pages:
-    """``accesses``: the recorded accesses to pages."""
-
-    accepting = True
-
-    def __init__(self) -> None:
-        self.accesses: list[tuple[str, Caller]] = []
-
-    async def picture(self) -> Picture:
-        lists = {"offers": [{"id": "x"}], "decisions": [], "attention": []}
-        return Picture(market={"time": 1}, points={"jobs": [[1.5, 2.5]]}, **lists)
-
-    async def past(self, time_s: float) -> Any:
-        return {"time": time_s}
-
-    async def activity(self, person_id: str) -> Any:
-        return person_id, 1
-
-    async def zones(self) -> str:
-        return "{}"
-
-    async def offer(self, decision_id: str) -> Any:
-        raise NotFound("decision", decision_id)
-
-    async def record_access(self, page: str, caller: Caller) -> None:
-        self.accesses.append((page, caller))
 
 
 class App:

@@ -17,6 +17,7 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from gig.v1 import page_service_pb2_grpc as page_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
@@ -31,6 +32,7 @@ from services.edge.limits.limits import Limits, Quotas
 from services.edge.serve import CallMetrics
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.metrics import ServiceMetrics
+from services.runtime.warm_process import WarmProcess
 from services.spreadsheets.reader import OrderReader
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.ticks import Ticks
@@ -40,6 +42,7 @@ from services.worker.methods.no_offers import NoOffers
 from services.worker.methods.transparency_service import TransparencyService
 from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
+from services.worker.views.past import PastPictures
 from tests.support.broken import HandClock, SolverThread
 from tests.support.hosting import market_host
 from tests.support.signing import plant, signed_channel
@@ -56,6 +59,7 @@ class HandMarket:
         self.couriers = courier_rpc.CourierServiceStub(channel)
         self.operations = operations_rpc.OperationsServiceStub(channel)
         self.oversight = oversight_rpc.OversightServiceStub(channel)
+        self.pages = page_rpc.PageServiceStub(channel)
         self.pay = pay_rpc.PayServiceStub(channel)
         self.ratings = rating_rpc.RatingServiceStub(channel)
         self.transparency = transparency_rpc.TransparencyServiceStub(channel)
@@ -110,7 +114,10 @@ async def hand_market(
     no_offers, zone_reader, order_reader = NoOffers(postgres.dsn, None), ZoneReader(), OrderReader()
     erasures = Erasures(host.erasure_parts, postgres.dsn)
     transparency = TransparencyService(host.served, host.readings, no_offers, erasures, postgres.dsn)
-    worker = MarketWorker(host, transparency, zone_reader, order_reader, addresses)
+    past_process = WarmProcess()
+    worker = MarketWorker(
+        host, transparency, PastPictures(postgres.dsn, past_process), zone_reader, order_reader, addresses
+    )
     rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
     await host.start()
     await rpc.start()
@@ -123,5 +130,6 @@ async def hand_market(
         await host.stop()
         await rpc.stop(0)
         no_offers.close()
+        past_process.close()
         zone_reader.close()
         order_reader.close()

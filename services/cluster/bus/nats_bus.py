@@ -15,14 +15,13 @@ from nats.aio.subscription import Subscription
 
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
-from services.calls.bus import MarketEntry, MarketService, Receive
+from services.calls.bus import MarketEntry, Receive
 from services.calls.call import Call
-from services.calls.worker import Outbox
+from services.calls.worker import MarketCalls, Outbox
 from services.cluster.bus import subjects
 from services.cluster.bus.control import Handler, receive_commands
 from services.cluster.bus.directory import NatsDirectory
 from services.cluster.bus.edge_side import EdgeSide, OutgoingConnection
-from services.cluster.bus.live import RemoteLiveMarket
 from services.cluster.bus.presence import EVERY_S, Heartbeat, presence_of
 from services.cluster.bus.sending import BusMetrics, Traffic
 from services.cluster.bus.worker_side import MarketOnBus, WorkerSide
@@ -115,9 +114,6 @@ class NatsBus:
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> OutgoingConnection:
         return self._edge.connect(market_id, call, outbox)
 
-    def live_market(self, market_id: str) -> RemoteLiveMarket:
-        return RemoteLiveMarket(self, market_id)
-
     def accepting(self, market_id: str) -> bool:
         """Return whether a worker serves the market, as far as this process knows."""
         return market_id in self._edge.routes
@@ -125,7 +121,7 @@ class NatsBus:
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
         await self._edge.wait_for_worker(market_id, at_most_s)
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> MarketOnBus:
+    async def serve(self, entry: MarketEntry, service: MarketCalls) -> MarketOnBus:
         served = await self._worker.serve(entry, service)
         await self.directory.put(entry)
         return served

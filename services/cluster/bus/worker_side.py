@@ -21,11 +21,12 @@ from dispatcher.languages import CODES, ENGLISH
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls import errors
-from services.calls.bus import MarketEntry, MarketService
+from services.calls.bus import MarketEntry
 from services.calls.call import Call
+from services.calls.caller import Caller
 from services.calls.contract import METHODS
-from services.calls.worker import CourierConnection
-from services.cluster.bus import live, subjects
+from services.calls.worker import EDGE_REQUESTS, CourierConnection, MarketCalls
+from services.cluster.bus import subjects
 from services.cluster.bus.edge_side import WINDOW
 from services.cluster.bus.presence import Heartbeat, Peers
 from services.cluster.bus.sending import BusMetrics, Sender, Traffic
@@ -48,13 +49,20 @@ class Send(Protocol):
 @cache
 def request_class(method: str) -> type[Message]:
     """Return the class of the requests of a method."""
-    return GetMessageClass(METHODS[method].input_type)
+    return EDGE_REQUESTS.get(method) or GetMessageClass(METHODS[method].input_type)
 
 
 def _call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
     """Return the call that a frame begins. The caller is trusted, because only edges may send frames."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
-    caller = live.caller_of(frame)
+    caller = Caller(
+        frame.role,
+        frame.person_id,
+        roles=tuple(frame.roles),
+        device_id=frame.device_id,
+        signed_in_s=frame.signed_in_s,
+        states_sign_in=frame.states_sign_in,
+    )
     language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
     return Call(frame.method, caller, request, seconds_left, traceparent=frame.traceparent, language=language)
 
@@ -70,13 +78,10 @@ def _failed(number: int, status: status_pb2.Status) -> pb.WorkerFrame:
     return pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_FAILURE, body=status.SerializeToString())
 
 
-async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
+async def carry_out(service: MarketCalls, frame: pb.EdgeFrame, send: Send) -> None:
     """Carry out a unary call."""
     try:
-        if frame.method in live.METHODS:
-            response = await live.respond(service.live_market, frame)
-        else:
-            response = await service.calls.respond(_call_of(frame, request_class(frame.method).FromString(frame.body)))
+        response = await service.respond(_call_of(frame, request_class(frame.method).FromString(frame.body)))
         if len(response) > MAX_RESPONSE:
             raise errors.FailedCall(errors.too_large(len(response), MAX_RESPONSE))
     except Exception as error:  # the edge gets a status for every error
@@ -88,7 +93,7 @@ async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> 
 class IncomingStream:
     """A call with a stream of responses. The worker sends responses only while it has credit from the edge."""
 
-    def __init__(self, service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
+    def __init__(self, service: MarketCalls, frame: pb.EdgeFrame, send: Send) -> None:
         self._service, self._frame, self._send = service, frame, send
         self._credit = asyncio.Semaphore(WINDOW)
 
@@ -102,7 +107,7 @@ class IncomingStream:
         frame, order = self._frame, 0
         try:
             call = _call_of(frame, request_class(frame.method).FromString(frame.body))
-            async with aclosing(self._service.calls.stream(call)) as responses:
+            async with aclosing(self._service.stream(call)) as responses:
                 async for response in responses:
                     await self._credit.acquire()
                     order += 1
@@ -117,7 +122,7 @@ class IncomingStream:
 class IncomingConnection:
     """A courier's stream. It is the outbox of the worker: services.calls.worker.Outbox."""
 
-    def __init__(self, service: MarketService, frame: pb.EdgeFrame, send: Send, traffic: Traffic) -> None:
+    def __init__(self, service: MarketCalls, frame: pb.EdgeFrame, send: Send, traffic: Traffic) -> None:
         self._service, self._frame, self._send, self._traffic = service, frame, send, traffic
         # None ends the stream.
         self._frames: asyncio.Queue[pb.EdgeFrame | None] = asyncio.Queue()
@@ -132,7 +137,7 @@ class IncomingConnection:
         connection = None
         try:
             hello = courier_pb.ConnectRequest.FromString(self._frame.body).hello
-            connection = self._service.calls.connect(_call_of(self._frame, hello), self)
+            connection = self._service.connect(_call_of(self._frame, hello), self)
             await connection.welcome()
             await self._carry_out(connection)
         except Exception as error:  # the edge gets a status for every error
@@ -227,7 +232,7 @@ class WorkerSide:
         """Send responses until cancelled."""
         await self._sender.run()
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> MarketOnBus:
+    async def serve(self, entry: MarketEntry, service: MarketCalls) -> MarketOnBus:
         """Receive the calls of a market, and announce it."""
         calls, receive = subjects.calls(entry.market_id), partial(self._receive, entry.market_id, service)
         subscription = await self._connection.subscribe(calls, cb=receive)
@@ -266,7 +271,7 @@ class WorkerSide:
         if before is not None and before.start_time != presence.start_time:
             self._end_calls(presence.process_id)  # the edge has restarted
 
-    async def _receive(self, market_id: str, service: MarketService, message: Msg) -> None:
+    async def _receive(self, market_id: str, service: MarketCalls, message: Msg) -> None:
         received = pb.EdgeFrames.FromString(message.data)
         for frame in received.frames:
             send = partial(self._send, received.edge_id)

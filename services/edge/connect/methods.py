@@ -17,7 +17,8 @@ from dispatcher.core.formatting import shortened
 from dispatcher.core.validation.structure import FILES, rules_of
 from geo.zones.documents import MAX_BYTES
 from services.calls import errors
-from services.calls.caller import Caller
+from services.calls.access import PRIVILEGED
+from services.calls.caller import ROLE, Caller, visitor
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE, Method
 from services.calls.worker import MarketCalls
@@ -33,10 +34,19 @@ from services.edge.connect.encodings import (
 )
 from services.edge.connect.streams import HEAD, Disconnected, ResponseStream, Shutdown, only_message
 from services.edge.http.connections import connection_of
-from services.edge.http.requests import GZIP, IDENTITY, Handler, HttpRefusal, body_of, encoding_named, response_of
+from services.edge.http.requests import (
+    GZIP,
+    IDENTITY,
+    Handler,
+    HttpRefusal,
+    address_of,
+    body_of,
+    encoding_named,
+    response_of,
+)
 from services.edge.limits.deadlines import until_deadline
 from services.edge.limits.limits import OpenStreams, overloads
-from services.edge.pages.sign_in import caller_of
+from services.edge.pages.sign_in import caller_of, viewer_of
 from services.edge.serve import CallMetrics, ContractMethod, ServedCall
 
 # --- One method
@@ -52,16 +62,32 @@ COMPRESSED_FROM = 4096
 
 
 @dataclass(frozen=True, slots=True)
-class Backend:
-    """What all methods share. ``streams``: the limit of streams over HTTP, each of which keeps a connection.
+class StreamLimits:
+    """The limits of streams over HTTP, each of which keeps a connection. No group of callers can lock out another."""
 
+    visitors: OpenStreams
+    people: OpenStreams
+    staff: OpenStreams
+
+    def of(self, caller: Caller) -> OpenStreams:
+        if caller.is_visitor:
+            return self.visitors
+        return self.staff if caller.role in PRIVILEGED else self.people
+
+
+@dataclass(frozen=True, slots=True)
+class Backend:
+    """What all methods share.
+
+    ``admits_visitors``: whether the methods for visitors work without a token.
     ``send_s``: wall seconds in which a client must read each response of a stream.
     """
 
     worker: MarketCalls
     admission: AdmissionControl
     metrics: CallMetrics
-    streams: OpenStreams
+    streams: StreamLimits
+    admits_visitors: bool
     shutdown: Shutdown
     send_s: float
 
@@ -141,7 +167,7 @@ class ConnectMethod:
         if self._is_bidirectional:
             raise _needs_grpc(self._method.path)
         caller = self._caller_before_reading(request)
-        with self._backend.streams.slot(caller.principal):
+        with self._backend.streams.of(caller).slot(caller.principal):
             encoding_of_message = encoding_named(request, CONTENT_ENCODING, ENCODINGS)
             body = await body_of(request, self._largest_body + HEAD.size)
             data = only_message(body, encoding_of_message, self._largest_body)
@@ -152,11 +178,19 @@ class ConnectMethod:
 
     def _caller_before_reading(self, request: web.Request) -> Caller:
         """Return the caller if the body may be read. Raises NoCaller, NotAllowed or Exhausted."""
-        caller = caller_of(request)
+        caller = visitor(address_of(request)) if self._is_visit(request) else caller_of(request)
         check_role(self._method, caller)
         if self._backend.admission.overloaded(self._method, caller):
             raise next(self._overloads)
         return caller
+
+    def _is_visit(self, request: web.Request) -> bool:
+        """Return whether a page calls a method for visitors, and neither has nor names a role for it."""
+        is_open = self._backend.admits_visitors and self._method.serving.for_visitors
+        if not is_open or not request.path.startswith("/api/") or request.headers.get(ROLE):
+            return False
+        viewer = viewer_of(request)
+        return viewer is None or self._method.access.roles.isdisjoint(viewer.roles)
 
     def _served_call(self) -> ServedCall:
         return ServedCall(self._method.path, self._metrics, self._backend.admission.limits.slow_refusals)

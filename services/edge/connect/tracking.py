@@ -33,6 +33,6 @@ async def track(router: Router, request: web.Request) -> web.Response:
     if (violations := invalid_status(asked)) is not None:
         raise InvalidRequest(violations)
     market_id = market_for_anybody(router, market_of_id(job_of_link(asked.secret)))
-    shown = await router.live_market(market_id).track(asked)
+    shown = await router.track(market_id, asked)
     headers = {hdrs.CONTENT_TYPE: request.content_type, hdrs.CACHE_CONTROL: "no-store"}
-    return web.Response(body=encoding.write(pb.Tracking, shown.SerializeToString()), headers=headers)
+    return web.Response(body=encoding.write(pb.Tracking, shown), headers=headers)

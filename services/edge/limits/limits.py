@@ -135,7 +135,6 @@ CALL_BURST_S, POSITION_BURST_S, CAPACITY_BURST_S = 5, 60, 0.25
 NAMES = (
     *("calls", "pings", "messages", "capacity", "calls_in_flight", "bulkhead", "bulkhead_per_caller", "bulkhead_wait"),
     *("streams", "streams_per_caller", "requests", "connections"),
-    "feeds",
 )
 # Requests a second without a token from one address: to the HTTP port, to health and to reflection.
 REQUESTS_PER_SECOND = 100

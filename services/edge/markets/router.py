@@ -11,11 +11,12 @@ from typing import Any
 from dispatcher.core.errors import DispatchError, InvalidField, NotAllowed, NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1.tracking_pb2 import TrackingRequest
 from services.calls.bus import Bus
 from services.calls.call import Call
-from services.calls.caller import Caller
+from services.calls.caller import EDGE, Caller
 from services.calls.methods import METHOD_TABLE
-from services.calls.worker import LiveMarket, Outbox
+from services.calls.worker import SESSION, TRACK, Outbox
 from services.edge.limits.deadlines import time_limit_s
 from services.edge.markets.choice import market_of, named, open_to
 from services.edge.markets.metrics import RoutingMetrics
@@ -100,7 +101,7 @@ class Router:
 
     def served(self) -> Mapping[str, bool]:
         """Return for each market whether it accepts calls now, as far as this edge knows."""
-        return {market_id: self._bus.live_market(market_id).accepting for market_id in self._bus.directory.markets}
+        return {market_id: self._bus.accepting(market_id) for market_id in self._bus.directory.markets}
 
     def market_to_show(self, market_id: str, viewer: Caller | None) -> str:
         """Return the market that a page shows: the named one, or the viewer's first if the name is empty.
@@ -116,9 +117,9 @@ class Router:
         except (NotAllowed, NotFound) as error:
             raise self._unless_unsettled(error, market_id, viewer) from None
 
-    def live_market(self, market_id: str) -> LiveMarket:
-        """Return the state that pages show. ``market_id``: from ``market_to_show``."""
-        return self._bus.live_market(market_id)
+    async def track(self, market_id: str, request: TrackingRequest) -> bytes:
+        """Return the encoded Tracking of a link. ``market_id``: from ``market_to_show``. Raises NotFound."""
+        return await self._bus.request(market_id, Call(TRACK, EDGE, request))
 
     def _unless_unsettled(self, error: DispatchError, market_id: str, caller: Caller | None) -> DispatchError:
         """Return an error about the choice of a market, or NotServed if this edge may yet learn of the right one."""
@@ -133,7 +134,7 @@ class Router:
             try:
                 if market_id not in self._bus.directory.markets:
                     raise KeyError(market_id) if self._bus.directory.settled else NotServed(market_id)
-                return await self._bus.live_market(market_id).session(request, caller)
+                return pb.SessionResponse.FromString(await self._bus.request(market_id, Call(SESSION, caller, request)))
             except NotServed:
                 if monotonic() >= until_s:
                     raise

@@ -1,1 +1,1 @@
-"""The web pages: their files, sign-in, live feed and base map."""
+"""The web pages: their files, sign-in and base map."""

@@ -6,8 +6,8 @@ import asyncio
 import math
 import secrets
 import time
-from collections.abc import AsyncIterator, Callable, Collection
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass
 
 from aiohttp import web
@@ -21,7 +21,6 @@ from services.calls.errors import FailedCall
 from services.edge.admit import TOKEN_HINT, AdmissionControl
 from services.edge.auth.devices import Devices
 from services.edge.auth.tokens import LONGEST_TOKEN
-from services.edge.http.connections import connection_of
 from services.edge.http.requests import body_of, market_named, own_origin
 from services.edge.pages import cookies
 from services.edge.pages.redirects import START, Redirects
@@ -95,8 +94,6 @@ REDIRECTS = web.AppKey("redirects", Redirects)
 _CALLER = web.RequestKey[Caller | DispatchError | FailedCall]("caller")
 # The new token of an invited browser, which the response stores in the cookie.
 _RENEWED = web.RequestKey[str]("renewed")
-# Wall seconds between two checks whether the viewer of a live feed is signed out.
-CHECK_EVERY_S = 0.5
 # Wall seconds that a viewer who signs out waits for the markets.
 SIGN_OUT_S = 10.0
 
@@ -135,7 +132,7 @@ async def _holder_of_cookie(request: web.Request, token: str) -> Caller:
 
 
 async def store_renewed_token(request: web.Request, response: web.StreamResponse) -> None:
-    """Add the cookie with a renewed token to a response that is about to be sent, which may be a live feed."""
+    """Add the cookie with a renewed token to a response that is about to be sent, which may be a stream."""
     if _RENEWED in request and cookies.TOKEN.name not in response.cookies:
         carrier = web.Response()
         cookies.TOKEN.write(request, carrier, request[_RENEWED], SESSION_US / SECOND)
@@ -147,27 +144,10 @@ async def check_signed_in(request: web.Request) -> None:
     """Treat a viewer whom the page's market has signed out as anonymous."""
     if (viewer := viewer_of(request)) is not None:
         try:
-            await _devices(request).check(market_named(request), viewer)
+            # A page asks for its session as soon as the market has refused a call.
+            await _devices(request).check(market_named(request), viewer, anew=request.path == "/session")
         except NoCaller as error:
             request[_CALLER] = error
-
-
-@asynccontextmanager
-async def until_signed_out(request: web.Request) -> AsyncIterator[None]:
-    """Close the connection of a live feed when its viewer is signed out, or must renew an invited device's token."""
-
-    async def watch(viewer: Caller) -> None:
-        renews = cookies.TOKEN.read(request).startswith(TOKEN)
-        while viewer_of(request) is not None and not (renews and viewer.seconds_left() < TOKEN_LIFE_S / 4):
-            await asyncio.sleep(CHECK_EVERY_S)
-            await check_signed_in(request)
-        connection_of(request).abort()
-
-    watching = asyncio.create_task(watch(caller_of(request)))
-    try:
-        yield
-    finally:
-        watching.cancel()
 
 
 def caller_of(request: web.Request) -> Caller:

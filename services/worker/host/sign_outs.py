@@ -37,6 +37,8 @@ class SignOuts:
         """Note the device of a call. Raises NoCaller if the caller is signed out."""
         if self._is_signed_out(caller):
             raise signed_out()
+        if not caller.device_id:
+            return
         devices = self._seen.setdefault(caller.person_id, {})
         self._seen.move_to_end(caller.person_id)
         devices.pop(caller.device_id, None)

@@ -7,7 +7,6 @@ from collections import Counter, deque
 from concurrent.futures import BrokenExecutor
 from dataclasses import dataclass
 from time import monotonic
-from typing import Any
 
 from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.times import SECOND
@@ -15,17 +14,21 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool, read_news
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures, Reading
-from services.calls.worker import Record
+from gig.v1.page_service_pb2 import Picture
 from services.runtime.warm_process import WarmProcess
 from services.worker.recovery.snapshots import restore_latest
-from services.worker.views.latest_decisions import all_rows, latest
 from services.worker.views.picture import (
     Moment,
     cells,
     cells_and_states,
+    cells_in,
     courier_points,
+    decision_rows,
     job_points,
+    json_of,
+    latest_decisions,
     online_couriers,
+    outlines_json,
     picture,
 )
 
@@ -43,8 +46,8 @@ class PastPictures:
     def __init__(self, dsn: str, process: WarmProcess) -> None:
         self._dsn, self._process = dsn, process
 
-    async def at(self, market_id: str, time_s: float) -> Record:
-        """Return the state at a market time, or ``{"progress": share}`` if you must call again to continue.
+    async def at(self, market_id: str, time_s: float) -> Picture | float:
+        """Return the picture of a market time, or the share that is done if you must call again to continue.
 
         Raises NotFound before the first event, and MarketUnavailable.
         """
@@ -72,12 +75,12 @@ class Past:
 _kept: deque[Past] = deque(maxlen=KEPT)
 
 
-def past_picture(dsn: str, market_id: str, time_s: float) -> Record | None:
-    """Return the state or the progress, or None before the first event. Runs in a separate process."""
+def past_picture(dsn: str, market_id: str, time_s: float) -> Picture | float | None:
+    """Return the picture or the progress, or None before the first event. Runs in a separate process."""
     return asyncio.run(_past_picture(dsn, market_id, time_s))
 
 
-async def _past_picture(dsn: str, market_id: str, time_s: float) -> Record | None:
+async def _past_picture(dsn: str, market_id: str, time_s: float) -> Picture | float | None:
     pool = await open_pool(dsn, size=2)
     try:
         store = LogStore(pool, market_id)
@@ -89,8 +92,8 @@ async def _past_picture(dsn: str, market_id: str, time_s: float) -> Record | Non
             progress = await _continue(reader, past, last)
             _kept.append(past)
             if progress < 1:
-                return {"progress": progress}
-            found = await latest(reader, last)
+                return progress
+            found = await latest_decisions(reader, last)
     finally:
         await pool.close()
     market, measures = past.market, past.measures
@@ -104,14 +107,14 @@ async def _past_picture(dsn: str, market_id: str, time_s: float) -> Record | Non
         "jobs": job_points(measures.records),
     }
     found_cells = cells(Counter(cells_and_states(measures.records, points)))
-    shown: dict[str, Any] = {
-        "market": picture(Moment(market, reading, time_us, 1.0, accepting=True), found_cells),
+    counts = picture(Moment(market, reading, time_us, 1.0, accepting=True), found_cells)
+    shown = counts | {
         "points": points,
-        "decisions": all_rows(found, queries.policy(market)),
+        "decisions": decision_rows(found, queries.policy(market)),
         "began": began,
-        "zones": queries.zones_geojson(market),
+        "geojson": queries.zones_geojson(market),
     }
-    return shown
+    return Picture(json=json_of(shown), outlines_json=outlines_json(cells_in(counts)))
 
 
 async def _nearest(reader: LogReader, last: int, time_us: int) -> Past:

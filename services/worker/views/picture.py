@@ -1,16 +1,22 @@
-"""Build the state that the desk shows: counts by H3 cell for everybody, and positions for operators."""
+"""Build the state that the desk shows: counts by H3 cell for everybody, positions, and the latest decisions."""
 
 from __future__ import annotations
 
 import zlib
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
+from pydantic_core import to_json
+
+from dispatcher.core.messages import value_name
 from dispatcher.core.money import digits_of
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import SECOND, micros
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import DecisionKey, decisions_of
+from dispatcher.log.store import LogReader
 from dispatcher.market import Market, queries
 from dispatcher.measures import CATALOGUE, Reading
 from dispatcher.measures.accumulators import Histogram
@@ -20,8 +26,11 @@ from dispatcher.measures.courier_measures import public_value
 from dispatcher.measures.declaration import Value
 from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.records.records import Records
-from geo.positions.cells import cell_at, cell_name
+from geo.positions.cells import cell_at, cell_name, outline_of
 from geo.units import Ints
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.worker.host.served_market import ServedMarket
 from services.worker.views.attention_sources import OverviewSources
 
@@ -29,6 +38,8 @@ from services.worker.views.attention_sources import OverviewSources
 PEOPLE_RESOLUTION = 8
 # How many places have their cell cached, because most jobs and couriers are where they were in the last picture.
 KNOWN_PLACES = 1 << 15
+# How many cells have their outline cached, because each new viewer needs all of them.
+KNOWN_OUTLINES = 10_000
 # States in which the page draws a job at its pickup. Later it draws only the courier.
 WAITING, TAKEN = ("queued", "offered"), ("assigned", "at_pickup")
 AT_PICKUP = frozenset({*WAITING, *TAKEN})
@@ -177,3 +188,69 @@ def _round(moment: Moment) -> dict[str, Any] | None:
 
 def _bars(histogram: Histogram) -> Mapping[str, Any]:
     return {"edges": histogram.edges, "counts": histogram.counts, "mean": histogram.mean}
+
+
+# --- The latest decisions
+
+# The number of latest events that may contain a listed decision, and the largest number of decisions in a list.
+EVENTS_SEARCHED, MAX_LISTED = 300, 24
+MINUTE_S = 60
+
+# An event with the key of its first decision.
+Decision = tuple[events_pb.Event, DecisionKey]
+
+
+async def latest_decisions(log: LogReader, sequence: int) -> list[Decision]:
+    """Return the decisions of the latest events up to a sequence, the newest first."""
+    decisions = []
+    async for event in log.read(max(sequence - EVENTS_SEARCHED, 0)):
+        if event.sequence > sequence:
+            break
+        if keys := decisions_of(event):
+            decisions.append((event, keys[0]))
+    return decisions[::-1]
+
+
+def decision_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[dict[str, Any]]:
+    """Return a row for each of the latest decisions, with the person concerned."""
+    return [_row(event, key, policy) for event, key in decisions[:MAX_LISTED]]
+
+
+def offer_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[dict[str, Any]]:
+    """Return a row for each of the latest offers, without the person and with the time rounded down to the minute."""
+    offers = [(event, key) for event, key in decisions if key.kind == transparency_pb.DECISION_KIND_OFFER][:MAX_LISTED]
+    rows = [_row(event, key, policy) for event, key in offers]
+    return [{**row, "person_id": "", "sentence": "", "time": row["time"] // MINUTE_S * MINUTE_S} for row in rows]
+
+
+def _row(event: events_pb.Event, key: DecisionKey, policy: policy_pb.Policy) -> dict[str, Any]:
+    decision = explain(event, key.decision_id, key.person_id, policy)
+    return {
+        "decision_id": key.decision_id,
+        "kind": value_name(transparency_pb.DecisionKind, key.kind),
+        "time": micros(event.time) / SECOND,
+        "person_id": key.person_id,
+        "decider": value_name(transparency_pb.Decider, decision.decider),
+        "sentence": decision.sentence,
+    }
+
+
+# --- JSON
+
+
+def json_of(members: Mapping[str, Any]) -> str:
+    """Return a JSON object. For the megabyte of a large market's positions, json.dumps takes five times as long."""
+    return to_json(members).decode()
+
+
+def cells_in(counts: Mapping[str, Any]) -> set[str]:
+    """Return the names of the cells in a result of ``picture``."""
+    return {row["cell"] for row in counts["cells"]} | {cell for cell, _ in counts["surge"]}
+
+
+def outlines_json(names: Iterable[str]) -> str:
+    """Return a JSON object with the corners of each cell."""
+    return json_of({cell: _outline(cell) for cell in names})
+
+
+_outline = lru_cache(KNOWN_OUTLINES)(outline_of)

@@ -45,7 +45,7 @@ def test_each_person_in_a_later_answer_of_a_stream_is_recorded() -> None:
 def test_an_answer_that_names_nobody_counts_as_access_to_everybody() -> None:
     """This also covers methods that do not report whom they looked up."""
     assert call("JobService/GetJob", OLU).accesses() == [EVERYBODY]
-    assert call("live/feed", OLU).accesses() == [EVERYBODY]
+    assert call("PageService/WatchPicture", OLU).accesses() == [EVERYBODY]
 
 
 def test_an_answer_is_an_access_to_the_data_of_everybody_whom_it_names() -> None:
@@ -64,7 +64,7 @@ def test_people_read_their_own_data_without_a_record() -> None:
     own = call("JobService/GetJob", Caller("client", "ann"))
     own.authorize("ann")
     assert own.accesses() == []
-    assert call("live/feed", Caller("researcher", "ray")).accesses() == [], "researchers see counts only"
+    assert call("PageService/WatchPublicPicture", OLU).accesses() == [], "it has only counts"
 
 
 def test_a_person_cannot_read_what_belongs_to_another_one() -> None:

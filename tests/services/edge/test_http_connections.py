@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import resource
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import AbstractContextManager, ExitStack, asynccontextmanager
 from dataclasses import replace
 
 import pytest
@@ -13,9 +13,11 @@ from aiohttp import web
 from hypothesis import given
 from hypothesis import strategies as st
 
-from services.calls.caller import Caller
+from dispatcher.core.errors import Exhausted
+from services.calls.caller import Caller, visitor
+from services.edge.connect.methods import StreamLimits
 from services.edge.http.connections import Connections, HttpLimits, connection_of
-from services.edge.pages.live_feed import FeedLimit, FeedLimits, OpenFeeds
+from services.edge.limits.limits import OpenStreams
 from services.runtime import process
 
 LIMITS = HttpLimits(connections=2, header_s=600, body_s=600, idle_s=600, request_s=600)
@@ -87,22 +89,20 @@ async def test_the_time_limit_leaves_out_the_servers_own_work_and_begins_again_f
 
 
 def test_each_kind_of_viewer_has_a_separate_limit() -> None:
-    feeds = OpenFeeds(
-        FeedLimits(anonymous=FeedLimit(4, 2), people=FeedLimit(3, 1), staff=FeedLimit(2, 1)), lambda _limit: None
-    )
-    slots = [feeds.slot(None, f"10.0.0.{number // 2}") for number in range(4)]
-    for slot in slots:
-        slot.__enter__()
-    with pytest.raises(web.HTTPServiceUnavailable) as full, feeds.slot(None, "10.0.0.9"):
-        pass
-    assert int(full.value.headers["Retry-After"]) > 0
-    with feeds.slot(Caller("courier", "bo"), "10.0.0.0"), feeds.slot(Caller("operator", "olu"), "10.0.0.0"):
-        with pytest.raises(web.HTTPServiceUnavailable), feeds.slot(Caller("courier", "bo"), "10.0.0.1"):
+    limits = StreamLimits(*(OpenStreams(2, 1, lambda _limit: None) for _group in range(3)))
+
+    def slot(caller: Caller) -> AbstractContextManager[None]:
+        return limits.of(caller).slot(caller.principal)
+
+    with slot(visitor("10.0.0.1")):
+        with pytest.raises(Exhausted, match="close one first"), slot(visitor("10.0.0.1")):
             pass
-        assert len(feeds) == 6
-    for slot in slots:
-        slot.__exit__(None, None, None)
-    assert len(feeds) == 0
+        with slot(visitor("10.0.0.2")), slot(Caller("courier", "bo")), slot(Caller("client", "ann")):
+            for one_more in (visitor("10.0.0.3"), Caller("courier", "cy")):
+                with pytest.raises(Exhausted, match="all 2 streams"), slot(one_more):
+                    pass
+            with slot(Caller("operator", "olu")), slot(Caller("researcher", "ray")):
+                pass
 
 
 @given(st.integers(64, 2**20), st.integers(1, 10_000), st.integers(1, 100_000))

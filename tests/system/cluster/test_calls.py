@@ -27,6 +27,7 @@ from load_tests.load.processes.cluster import LocalCluster, running_cluster
 from services.calls.caller import bearer
 from services.client import AsyncOperatorClient, AsyncRiderClient, NotAuthenticated
 from services.reports import files
+from tests.support.http_streams import error_code, next_message, open_stream
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
 from tests.system.server.test_connect_requests import STREAM, envelope, messages
@@ -144,17 +145,18 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
         await asyncio.gather(watch.read(), shift.read())
         asked, headers = envelope(json.dumps({"jobId": job_id}).encode()), dict(metadata)
         over_http = await http.post("/gig.v1.JobService/WatchJob", data=asked, headers=headers | STREAM)
-        feeds = [await http.get(path, headers=headers) for path in ("/live/feed", "/me/feed")]
-        assert [response.status for response in (over_http, *feeds)] == [200] * 3
+        feed = await open_stream(http, "/api/PageService/WatchActivity", {"personId": "ivy"}, headers)
+        assert over_http.status == 200
+        assert "time" in await next_message(feed)
+        async with await open_stream(http, "/api/PageService/WatchPublicPicture", {}) as public:
+            assert "picture" in await next_message(public)
 
         await operator.call(SignOutRequest(person_id="ivy"))
         for stream in (watch, shift):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
                 await read_to_the_end(stream)
         assert messages(await over_http.read())[-1][1]["error"]["code"] == "unauthenticated"
-        for feed in feeds:
-            with pytest.raises(aiohttp.ClientPayloadError):
-                await feed.read()
+        assert await error_code(feed) == "unauthenticated"
         assert "signed out" in await (await http.post("/session/token", data=token)).text()
         # The client gives up, also if its function keeps returning the token.
         async with AsyncRiderClient(first.target, "ivy", lambda: token) as rider:

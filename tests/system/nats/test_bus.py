@@ -15,13 +15,16 @@ import pytest
 from dispatcher.core.errors import NotFound, NotServed
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
+from gig.v1.bus_pb2 import SessionRequest
+from gig.v1.tracking_pb2 import TrackingRequest
 from services.calls import errors
-from services.calls.bus import Bus, MarketEntry, MarketService, MemoryBus
+from services.calls.bus import Bus, MarketEntry, MemoryBus
 from services.calls.call import Call
 from services.calls.caller import CLIENT, COURIER, Caller
+from services.calls.worker import SESSION, TRACK
 from services.cluster.bus.nats_bus import joined
 from services.runtime.cluster_settings import ClusterSettings
-from tests.support.echo import App, Echo, Pages
+from tests.support.echo import App, Echo
 
 ANNA = Caller(CLIENT, "anna")
 BO = Caller(COURIER, "bo")
@@ -73,16 +76,11 @@ async def echo() -> Echo:
 
 
 @pytest.fixture
-async def pages() -> Pages:
-    return Pages()
-
-
-@pytest.fixture
-async def market(ends: Ends, echo: Echo, pages: Pages) -> str:
+async def market(ends: Ends, echo: Echo) -> str:
     """Return a market that the worker serves, once the edge knows it."""
     market_id = f"paris.{uuid4().hex}"
     known = asyncio.create_task(ends.edge.wait_for_worker(market_id, 30.0))
-    await ends.worker.serve(MarketEntry(market_id, "worker-1", epoch=1), MarketService(echo, pages))
+    await ends.worker.serve(MarketEntry(market_id, "worker-1", epoch=1), echo)
     await known
     return market_id
 
@@ -122,10 +120,10 @@ async def test_a_market_without_a_worker_is_reported_at_once(ends: Ends) -> None
         await ends.edge.request(f"nowhere-{uuid4().hex}", get("7"))
 
 
-async def test_a_market_whose_worker_leaves_has_none(ends: Ends, echo: Echo, pages: Pages) -> None:
+async def test_a_market_whose_worker_leaves_has_none(ends: Ends, echo: Echo) -> None:
     market_id = f"lyon-{uuid4().hex}"
     known = asyncio.create_task(ends.edge.wait_for_worker(market_id, 30.0))
-    served = await ends.worker.serve(MarketEntry(market_id, "worker-1", 1), MarketService(echo, pages))
+    served = await ends.worker.serve(MarketEntry(market_id, "worker-1", 1), echo)
     await known
     assert await ends.edge.request(market_id, get("7"))
     await served.close()
@@ -171,17 +169,13 @@ async def test_a_couriers_stream_passes_messages_both_ways(ends: Ends, market: s
     await echo.connections[0].closed.wait()
 
 
-async def test_pages_get_the_state_of_the_market(ends: Ends, market: str, pages: Pages) -> None:
-    remote = ends.edge.live_market(market)
-    assert remote.accepting
-    assert await remote.picture() == await pages.picture()
-    assert await remote.past(1798005969.5) == {"time": 1798005969.5}
-    assert await remote.zones() == "{}"
-    assert await remote.activity("bo") == await remote.activity("bo") != await remote.activity("anna")
-    await remote.record_access("live/feed", ANNA)
-    assert pages.accesses == [("live/feed", ANNA)]
-    with pytest.raises((NotFound, errors.FailedCall)):
-        await remote.offer("x")
+async def test_an_edge_asks_about_sessions_and_links_as_it_passes_on_calls(ends: Ends, market: str, echo: Echo) -> None:
+    assert ends.edge.accepting(market)
+    asked = {SESSION: SessionRequest(check_caller=True), TRACK: TrackingRequest(secret="secret")}
+    for method, request in asked.items():
+        await ends.edge.request(market, Call(method, ANNA, request))
+    assert {call.method: call.request for call in echo.calls} == asked
+    assert {call.caller for call in echo.calls} == {ANNA}
 
 
 async def test_every_subscriber_of_a_subject_gets_a_message(ends: Ends) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from dispatcher.core.errors import NotServed
 from gig.v1 import job_service_pb2 as job_pb
-from services.calls.bus import MarketEntry, MarketService
+from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import CLIENT, Caller
 from services.cluster.bus import subjects
@@ -21,7 +21,7 @@ from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import NatsError
 from services.runtime.tasks import end_tasks
-from tests.support.echo import Echo, Pages
+from tests.support.echo import Echo
 
 
 class Silent(Echo):
@@ -48,7 +48,7 @@ async def test_an_edge_repeats_its_calls_after_another_process_has_used_its_name
         joined(settings["worker"], "of-named-twice", "worker") as worker,
     ):
         known = asyncio.create_task(edge.wait_for_worker(market_id, 30.0))
-        await worker.serve(MarketEntry(market_id, "of-named-twice", 1), MarketService(Silent(), Pages()))
+        await worker.serve(MarketEntry(market_id, "of-named-twice", 1), Silent())
         await known
         request = job_pb.WatchJobRequest(job_id="7")
         call = Call("JobService/WatchJob", Caller(CLIENT, "anna"), request)
@@ -78,7 +78,7 @@ async def test_late_frames_of_an_edge_reach_no_caller_of_its_successor_and_their
         await held.close()
         async with joined(settings["edge"], "restarted", "edge") as edge:
             known = asyncio.create_task(edge.wait_for_worker(market_id, 30.0))
-            await worker.serve(MarketEntry(market_id, "of-restarted", 1), MarketService(echo, Pages()))
+            await worker.serve(MarketEntry(market_id, "of-restarted", 1), echo)
             await known
             await edge.publish(subjects.calls(market_id), late)
             assert await Router(edge).respond(get) == b"eve asks for 7"

@@ -13,7 +13,7 @@ import pytest
 from dispatcher.core.errors import NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import job_service_pb2 as job_pb
-from services.calls.bus import MarketEntry, MarketService
+from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.cluster.bus import directory, subjects
@@ -22,7 +22,7 @@ from services.cluster.bus.worker_side import MarketOnBus
 from services.edge.markets.router import Router
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
-from tests.support.echo import Echo, Pages
+from tests.support.echo import Echo
 
 LONG_S = 60.0
 ANNA, REQUEST = Caller(CLIENT, "anna", markets=frozenset({ALL_MARKETS})), job_pb.GetJobRequest(job_id="7")
@@ -34,7 +34,7 @@ def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:
 
 async def serve(worker: NatsBus, market_id: str) -> None:
     own = MarketEntry(market_id, worker.heartbeat.presence.process_id, epoch=1)
-    await worker.serve(own, MarketService(Echo(), Pages()))
+    await worker.serve(own, Echo())
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ async def announce(buses: tuple[NatsBus, NatsBus], market_id: str, echo: Echo, e
     """Serve a market, and wait until the edge knows it."""
     edge, worker = buses
     known = asyncio.create_task(edge.wait_for_worker(market_id, LONG_S))
-    served = await worker.serve(MarketEntry(market_id, "new-worker", epoch), MarketService(echo, Pages()))
+    served = await worker.serve(MarketEntry(market_id, "new-worker", epoch), echo)
     await known
     return served
 

@@ -11,6 +11,7 @@ import pytest
 from playwright.async_api import Page, expect
 
 from geo.zones.geojson import zones_from_geojson
+from tests.support.http_streams import CONTENT_TYPE, enveloped, first_code, next_message, open_stream
 from tests.support.map_tiles import PLACE
 from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.maps import shown, until
@@ -26,17 +27,20 @@ def operator(demo: DemoServer) -> str:
 async def busy_picture(demo: DemoServer) -> dict[str, Any]:
     """Return a picture with couriers, as an operator gets it."""
     headers = {"Authorization": f"Bearer {demo.process.wallet.token('operator', 'ann')}"}
-    async with aiohttp.ClientSession(headers=headers) as staff, staff.get(f"{demo.url}/live/feed") as feed:
+    async with (
+        aiohttp.ClientSession(demo.url, headers=headers) as staff,
+        await open_stream(staff, "/api/PageService/WatchPicture", {}) as feed,
+    ):
         while True:
-            line = await feed.content.readline()
-            if b'"points"' in line and (picture := json.loads(line.removeprefix(b"data:")))["points"]["couriers"]:
+            picture = json.loads((await next_message(feed))["picture"]["json"])
+            if picture["points"]["couriers"]:
                 return dict(picture)
 
 
 async def feed_with(page: Page, picture: dict[str, Any], **shapes: list[list[float]]) -> None:
     """Replace the page's feed by one picture. ``shapes``: the outlines of its cells."""
-    body = f"event: shapes\ndata: {json.dumps(shapes)}\n\nevent: picture\ndata: {json.dumps(picture)}\n\n"
-    await page.route("**/live/feed*", lambda route: route.fulfill(content_type="text/event-stream", body=body))
+    body = enveloped({"picture": {"json": json.dumps(picture), "outlinesJson": json.dumps(shapes)}})
+    await page.route("**/PageService/Watch*Picture*", lambda route: route.fulfill(content_type=CONTENT_TYPE, body=body))
 
 
 @pytest.fixture(scope="module")
@@ -61,7 +65,7 @@ async def test_the_map_draws_layers_from_the_own_server(demo: DemoServer, seen: 
 async def test_a_market_without_zones_and_couriers_shows_its_streets(demo: DemoServer, seen: Seen, empty) -> None:
     base = await (await seen.page.request.get(f"{demo.url}/live/map")).json()
     await seen.page.route("**/live/map", lambda route: route.fulfill(json=base | {"bounds": [1.4, 42.4, 1.6, 42.6]}))
-    await seen.page.route("**/live/zones", lambda route: route.fulfill(json={}))
+    await seen.page.route("**/GetMapZones", lambda route: route.fulfill(json={}))
     await feed_with(seen.page, empty)
     await seen.page.goto(demo.url)
     assert await until(seen.page, "(gl) => gl.getCenter().toArray()") == pytest.approx([1.5, 42.5], abs=0.01)
@@ -71,13 +75,11 @@ async def test_the_public_sees_cells_but_no_points(demo: DemoServer, seen: Seen)
     await seen.page.goto(demo.url)
     assert await shown(seen.page, "cells")
     assert await shown(seen.page, "couriers", 0) == []
-    async with aiohttp.ClientSession() as anybody, anybody.get(f"{demo.url}/live/feed") as feed:
-        text = ""
-        async for line in feed.content:
-            text += line.decode()
-            if line.startswith(b"data:") and b'"cells"' in line:
-                times = [row["time"] for row in json.loads(line.removeprefix(b"data:"))["decisions"]]
-                break
+    async with aiohttp.ClientSession(demo.url) as anybody:
+        async with await open_stream(anybody, "/api/PageService/WatchPublicPicture", {}) as feed:
+            text = (await next_message(feed))["picture"]["json"]
+        assert await first_code(anybody, "/api/PageService/WatchPicture", {}) == "unauthenticated"
+    times = [row["time"] for row in json.loads(text)["decisions"]]
     assert all(time % 60 == 0 for time in times)
     assert '"points"' not in text
     assert not re.search(r"courier-\d|rider-\d|restaurant-\d", text)
@@ -123,7 +125,7 @@ def box(west: float, south: float, east: float, north: float) -> list[list[float
 async def draw_zones(seen: Seen, demo: DemoServer, *features: dict[str, Any]) -> list[dict[str, Any]]:
     """Draw the zones of a document as a market keeps it, and return their properties."""
     kept = zones_from_geojson(json.dumps({"type": "FeatureCollection", "features": features})).document
-    await seen.page.route("**/live/zones", lambda route: route.fulfill(json=json.loads(kept)))
+    await seen.page.route("**/GetMapZones", lambda route: route.fulfill(json={"geojson": kept}))
     await seen.page.goto(demo.url)
     return await shown(seen.page, "zones")
 
@@ -172,7 +174,7 @@ async def test_a_position_that_is_too_old_is_drawn_differently(demo: DemoServer,
 async def test_a_map_without_zones_grows_with_its_cells(demo: DemoServer, seen: Seen, empty) -> None:
     shapes = {"near": box(8, 50, 8.1, 50.1), "far": box(9.8, 50.8, 9.9, 50.9)}
     cells = [{"cell": name, "free": 1} for name in shapes]
-    await seen.page.route("**/live/zones", lambda route: route.fulfill(json={}))
+    await seen.page.route("**/GetMapZones", lambda route: route.fulfill(json={}))
     await feed_with(seen.page, empty | {"cells": cells[:1]}, **shapes)
     await seen.page.goto(demo.url)
     await shown(seen.page, "cells")

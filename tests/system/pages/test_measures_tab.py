@@ -30,7 +30,7 @@ async def open_family(page: Page, family: str) -> Locator:
 
 
 async def sequence(page: Page) -> int:
-    """Return the sequence number of the last picture. Shapes of cells come before the first picture."""
+    """Return the sequence number of the last picture."""
     await expect(page.locator("body")).to_have_attribute("data-sequence", re.compile(r"\d+"), timeout=PATIENCE)
     return int(await page.evaluate("document.body.dataset.sequence"))
 
@@ -57,7 +57,7 @@ async def test_the_tab_follows_the_market_and_loads_nothing_from_other_sites(dem
 
 @pytest.mark.usefixtures("large_libraries")
 async def test_the_page_asks_again_for_what_a_busy_server_refused(demo: DemoServer, seen: Seen) -> None:
-    for path in ("session", "live/catalogue", "live/zones", "live/map"):
+    for path in ("session", "live/catalogue", "api/PageService/GetMapZones", "live/map"):
         await seen.page.route(f"{demo.url}/{path}", lambda route: route.fulfill(status=503), times=1)
     await arrive(seen.page, demo)
     await expect(await open_family(seen.page, "governmentality")).to_have_count(15)
@@ -187,8 +187,8 @@ async def test_the_page_turns_red_if_the_server_hangs_without_an_error(demo: Dem
     async with await browser.new_context() as context:
         page = await context.new_page()
         await page.clock.install()
-        await page.route("**/live/feed", lambda _route: None)
-        async with page.expect_request("**/live/feed", timeout=PATIENCE):
+        await page.route("**/WatchPublicPicture", lambda _route: None)
+        async with page.expect_request("**/WatchPublicPicture", timeout=PATIENCE):
             await page.goto(demo.url, timeout=PATIENCE)
         await page.clock.fast_forward(30_000)
         assert await page.locator("#state").inner_text() == "no data from the server"

@@ -140,7 +140,6 @@ async def test_a_representative_gets_no_page_with_live_data(desk: Desk) -> None:
                 allowed |= set() if response.status == 403 else {path}
     assert {path for path in allowed if not path.startswith("session")} == {
         *("healthz", "readyz", "openapi.json", "live/markets", "live/map", "live/tiles/{version}/{zoom}/{x}/{y}"),
-        "me/feed",  # only the time
         "track/job",  # only with the secret of a tracking link
     }
 

@@ -8,6 +8,7 @@ import aiohttp
 import pytest
 from playwright.async_api import expect
 
+from tests.support.http_streams import first_code
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
 from tests.system.pages.maps import shown
 
@@ -55,7 +56,11 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
 
 async def test_the_past_is_for_operators_and_begins_with_the_market(demo: DemoServer) -> None:
     async with aiohttp.ClientSession() as session:
-        for role, time, status in (("courier", "0", 403), ("operator", "0", 404), ("operator", "noon", 400)):
+        for role, time, code in (
+            ("courier", "1970-01-01T00:00:00Z", "permission_denied"),
+            ("operator", "1970-01-01T00:00:00Z", "not_found"),
+            ("operator", "noon", "invalid_argument"),
+        ):
             headers = {"Authorization": f"Bearer {demo.process.wallet.token(role, 'ann')}"}
-            async with session.get(f"{demo.url}/live/past?time={time}", headers=headers) as answer:
-                assert answer.status == status, await answer.text()
+            url = f"{demo.url}/api/PageService/ReplayPicture"
+            assert await first_code(session, url, {"time": time}, headers) == code

@@ -64,7 +64,7 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         assert [rating.stars for rating in (await operator.call(ListRatingsRequest(person_id="bo"))).ratings] == [4]
 
         base, _, secret = link.partition("/track#")
-        for path in ("/live/zones", "/live/markets"):
+        for path in ("/live/catalogue", "/live/markets"):
             response = await phone.request.get(base + path, headers={"Authorization": f"Bearer {secret}"})
             assert response.status == 401
         await page.goto(link[:-1])

@@ -9,7 +9,6 @@ import aiohttp
 import grpc
 import pytest
 from playwright.async_api import Browser, Page, Route, expect
-from yarl import URL
 
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
@@ -266,15 +265,19 @@ async def test_prices_and_scores_require_a_token(demo: DemoServer, seen: Seen) -
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     price = seen.page.locator("#decisions button", has_text="Your pay is").first
     decision_id = await price.get_attribute("data-decision", timeout=PATIENCE)
-    async with aiohttp.ClientSession() as anybody, anybody.get(f"{demo.url}/live/decisions/{decision_id}") as answer:
-        assert answer.status == 404
+    assert await status_of_offer(demo, decision_id) == 404
 
 
-@pytest.mark.parametrize("decision_id", ["%00", "a%0A", "%ED%A0%80", "%FF", "x" * 2000, "a%2F..%2Fb"])
-async def test_an_impossible_id_is_not_found(demo: DemoServer, decision_id: str) -> None:
-    url = URL(f"{demo.url}/live/decisions/{decision_id}", encoded=True)
-    async with aiohttp.ClientSession() as anybody, anybody.get(url) as answer:
-        assert answer.status == 404
+async def status_of_offer(demo: DemoServer, decision_id: str | None) -> int:
+    """Ask without a token how an offer was chosen."""
+    url = f"{demo.url}/api/PageService/ExplainOffer"
+    async with aiohttp.ClientSession() as anybody, anybody.post(url, json={"decisionId": decision_id}) as answer:
+        return answer.status
+
+
+@pytest.mark.parametrize("decision_id", ["\0", "a\n", "\ud800", "\xff", "x" * 2000, "a/../b"], ids=range(6))
+async def test_an_impossible_id_is_refused(demo: DemoServer, decision_id: str) -> None:
+    assert await status_of_offer(demo, decision_id) == 400
 
 
 async def test_an_invalid_token_does_not_sign_in(demo: DemoServer) -> None:

@@ -7,7 +7,6 @@ import json
 import urllib.request
 from collections import defaultdict
 from collections.abc import AsyncIterator
-from time import time
 from typing import Any
 
 import grpc
@@ -23,9 +22,10 @@ from dispatcher.core.redaction.people import NAMES_PEOPLE
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import page_service_pb2 as page_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1.operations_service_pb2 import InterveneRequest
-from services.calls.access import PAGES, PRIVILEGED, About, Rule
+from services.calls.access import PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
@@ -80,7 +80,7 @@ async def test_privileged_access_is_on_the_log_and_in_the_export_of_the_person(
 
 
 async def test_everybody_in_a_list_of_reviews_finds_the_access_in_their_export(
-    server, oversight, transparency, connect, name, island
+    server, channel, oversight, transparency, connect, name, island
 ) -> None:
     bo, rae = connect(f"{name}-bo"), f"{name}-rae"
     await bo.online(island)
@@ -90,13 +90,13 @@ async def test_everybody_in_a_list_of_reviews_finds_the_access_in_their_export(
     await oversight.OpenReview(opened)
     request = oversight_pb.ListReviewsRequest(page_size=500)
     listed = (await oversight.ListReviews(request, metadata=caller("reviewer", rae))).reviews
-    await asyncio.to_thread(first_line, server, "live/feed", "operator", rae)
+    await received(channel, "PageService/WatchPicture", "operator", rae, page_pb.WatchPictureRequest())
     events = [act for act in await acts(server, rae) if "ListReviews" in str(act["did"])]
     assert {act["about"] for act in events} >= {review.subject_id for review in listed}
     assert len({act["sequence"] for act in events}) == 1, "one event names all of them"
     accesses = (await export(transparency, "courier", bo.courier_id))["accesses"]
     assert ("OversightService/ListReviews", "you") in [(row["method"], row["about"]) for row in accesses]
-    assert ("live/feed", "everyone") in [(row["method"], row["about"]) for row in accesses]
+    assert ("PageService/WatchPicture", "everyone") in [(row["method"], row["about"]) for row in accesses]
 
 
 async def test_settings_of_operators_are_on_the_log_with_their_ids(server, oversight, name) -> None:
@@ -118,9 +118,9 @@ async def test_settings_of_operators_are_on_the_log_with_their_ids(server, overs
     ]
 
 
-# Privileged reads: each method and page of the table, with each role that can use it.
+# Privileged reads: each method of the table, with each role that can use it.
 RULES = {path: method.access for path, method in METHOD_TABLE.items()}
-AUDITED = sorted((path, role) for path, rule in {**RULES, **PAGES}.items() for role in ROLES if rule.audits(role))
+AUDITED = sorted((path, role) for path, rule in RULES.items() for role in ROLES if rule.audits(role))
 
 
 @pytest.fixture(scope="module")
@@ -130,7 +130,8 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     bo = CourierClient(couriers, "audited-bo")
     await bo.online(at_)
     job = (await jobs.PlaceJob(place_request("audited-ann", at_))).job.job_id
-    await bo.accept((await bo.offer()).offer_id)
+    offer = (await bo.offer()).offer_id
+    await bo.accept(offer)
     di = CourierClient(couriers, "audited-di")
     await di.online(elsewhere)
     seen = (await jobs.PlaceJob(place_request("audited-ann", elsewhere, 2))).job.job_id
@@ -162,7 +163,7 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     for one in free:
         await one.online((41.0, 150.0))
     found = {"job": job, "seen": seen, "cash": cash, "aboard": aboard, "waiting": waiting.job_id}
-    yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id, "meal": meal}
+    yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id, "meal": meal, "offer": offer}
     for one in (*free, hal):
         one.cut()
     bo.cut()
@@ -233,6 +234,7 @@ async def request_for(
         "TransparencyService/ExplainWait": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainNoOffer": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainDecision": {"decision_id": dealings["price"]},
+        "PageService/ExplainOffer": {"decision_id": dealings["offer"]},
         "OversightService/OpenReview": {
             "operator_id": reader,
             "subject_id": f"{reader}-of",
@@ -262,6 +264,8 @@ async def request_for(
         return order, {"audited-shop"}
     if path == "JobService/ImportJobs":
         return type(request)(request_id=f"audit-{reader}", client_id="audited-shop", content=b"to\nx"), {"audited-shop"}
+    if path == "PageService/ReplayPicture":
+        return ParseDict({"time": "2100-01-01T00:00:00Z"}, request), set()
     names = {field.name: field for field in request.DESCRIPTOR.fields}
     about = "audited-ann" if METHOD_TABLE[path].access.looked_up else "audited-bo"
     about = found.get("client_id", found.get("subject_id", about))
@@ -293,12 +297,8 @@ async def request_for(
     return request, {about} | others.get(path, set())
 
 
-async def received(server, channel, path: str, role: str, reader: str, request: Message | None) -> set[str]:
-    """Call the method, or open the page, until data arrives. Return the ids of the people whom the answer names."""
-    if request is None:
-        asked = f"{path}?time={time()}" if path == "live/past" else path
-        await asyncio.to_thread(first_line, server, asked, role, reader)
-        return set()
+async def received(channel, path: str, role: str, reader: str, request: Message) -> set[str]:
+    """Call the method until data arrives. Return the ids of the people whom the answer names."""
     method, metadata = METHODS[path], caller(role, reader)
     name, answer = f"/{method.containing_service.full_name}/{method.name}", GetMessageClass(method.output_type)
     encode, decode = type(request).SerializeToString, answer.FromString
@@ -312,10 +312,9 @@ async def received(server, channel, path: str, role: str, reader: str, request: 
     return {person for person in people_in(first) if PERSON_ID.fullmatch(person)} - {reader}
 
 
-def first_line(server, path: str, role: str, reader: str, body: bytes | None = None) -> None:
+def first_line(server, path: str, role: str, reader: str, body: bytes) -> None:
     headers = {"Authorization": dict(caller(role, reader))["authorization"], "Content-Type": "application/json"}
     asked = urllib.request.Request(f"http://127.0.0.1:{server.http_port}/{path}", body, headers)
-    # The past comes from a new process with a low priority, which starts slowly beside other tests.
     with urllib.request.urlopen(asked, timeout=120) as answer:
         assert answer.readline()
 
@@ -329,20 +328,18 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
     listed = {path for path, rule in RULES.items() if rule.about is About.LISTED}
     for number, (path, role) in enumerate(AUDITED):
         reader = f"{name}-{number}"
-        request, about = None, {"everybody"}
-        if path in METHOD_TABLE:
-            request, about = await request_for(path, role, reader, dealings, oversight)
+        request, about = await request_for(path, role, reader, dealings, oversight)
         if path in listed and not path.startswith("OperationsService/"):
             about = set()
-        about |= await received(server, channel, path, role, reader, request)
-        if path in RULES and RULES[path].about is About.EVERYBODY:
+        about |= await received(channel, path, role, reader, request)
+        if RULES[path].about is About.EVERYBODY:
             about = {"everybody"}
         # The response to a repeated sign-out is empty.
-        if request is not None and "request_id" in request.DESCRIPTOR.fields_by_name and "SignOut" not in path:
-            await received(server, channel, path, role, reader, request)
+        if "request_id" in request.DESCRIPTOR.fields_by_name and "SignOut" not in path:
+            await received(channel, path, role, reader, request)
             repeated.add(reader)
         expected[reader] = (path, about)
-        is_unary = path in METHODS and not METHODS[path].server_streaming  # a stream needs another encoding
+        is_unary = not METHODS[path].server_streaming  # a stream needs another encoding
         if (
             request is not None
             and is_unary

@@ -1,4 +1,4 @@
-"""Slow requests, floods of connections and anonymous live feeds do not block the HTTP port for others."""
+"""Slow requests, floods of connections and anonymous streams do not block the HTTP port for others."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import struct
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import psutil
 import pytest
@@ -16,6 +17,7 @@ from google.protobuf.json_format import MessageToJson
 
 from load_tests.load.people.clients import place_request
 from load_tests.load.processes.server import ServerProcess, running_server
+from tests.support.http_streams import enveloped
 from tests.system.in_process import serving
 
 FLAGS = (
@@ -59,6 +61,11 @@ def request(path: str, method: str = "GET", token: str = "", headers: str = "", 
     return f"{method} {path} HTTP/1.1\r\nHost: x\r\n{bearer}{headers}\r\n".encode() + body
 
 
+def watch_request(method: str, token: str = "", **fields: Any) -> bytes:
+    body = enveloped(fields)
+    return request(f"/api/PageService/{method}", "POST", token, STREAM_HEADERS % len(body), body)
+
+
 async def answer(server: ServerProcess, sent: bytes, address: str = HOME) -> tuple[int, str]:
     """Send a request over a new connection. Return status and headers of the answer."""
     async with connected(server, address) as (reader, writer), asyncio.timeout(LIMIT_S):
@@ -100,11 +107,11 @@ async def test_streams_leave_connections_for_other_requests(small: ServerProcess
 
 
 async def test_closed_live_feeds_leave_no_connection_behind(small: ServerProcess) -> None:
-    feed = request("/live/feed", token=small.wallet.token("operator", "olu"))
+    feed = watch_request("WatchPicture", small.wallet.token("operator", "olu"))
     for _ in range(25):
         async with connected(small, FURTHER) as (reader, writer), asyncio.timeout(LIMIT_S):
             writer.write(feed)
-            assert b" 200 " in await reader.readuntil(b"\r\n\r\n")
+            await reader.readuntil(b'{"picture"')
     assert (await answer(small, request("/healthz"), FURTHER))[0] == 200
 
 
@@ -152,21 +159,25 @@ async def test_silent_connections_lock_nobody_out(small: ServerProcess) -> None:
 async def test_anonymous_feeds_leave_seats_for_couriers_and_operators(small: ServerProcess) -> None:
     async with AsyncExitStack() as held:
 
-        async def opened(path: str, address: str, token: str = "") -> tuple[int, str]:
+        async def opened(sent: bytes, address: str = HOME) -> bool:
             reader, writer = await held.enter_async_context(connected(small, address))
-            writer.write(request(path, token=token))
+            writer.write(sent)
             async with asyncio.timeout(LIMIT_S):
-                head = (await reader.readuntil(b"\r\n\r\n")).decode()
-            return int(head.split()[1]), head
+                await reader.readuntil(b'{"')
+                if await reader.readuntil(b'"') != b'error"':
+                    return True
+                await reader.readuntil(b"resource_exhausted")
+                await reader.readuntil(b"RetryInfo")
+            return False
 
-        assert [(await opened("/live/feed", HOME))[0] for _ in range(4)] == [200, 200, 200, 503]
-        statuses = [await opened("/live/feed", AWAY) for _ in range(3)]
-        assert [status for status, _ in statuses] == [200, 200, 503]
-        assert "Retry-After: 5" in statuses[-1][1]
+        public = watch_request("WatchPublicPicture")
+        assert [await opened(public) for _ in range(4)] == [True, True, True, False]
+        assert [await opened(public, AWAY) for _ in range(3)] == [True, True, False]
         for role in ("operator", "reviewer", "researcher"):
-            assert (await opened("/live/feed", HOME, small.wallet.token(role, "olu")))[0] == 200
-        assert (await opened("/me/feed", HOME, small.wallet.token("courier", "bo")))[0] == 200
-    assert await small.metric("gig_refused_total", limit="feeds") >= 2
+            assert await opened(watch_request("WatchPublicPicture", small.wallet.token(role, "olu")))
+        assert await opened(watch_request("WatchActivity", small.wallet.token("courier", "bo"), personId="bo"))
+    for limit in ("streams", "streams_per_caller"):
+        assert await small.metric("gig_refused_total", limit=limit) >= 1
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from gig.v1.access_service_pb2 import ListDevicesRequest, SignOutRequest
 from load_tests.load.processes.server import ServerProcess
 from services.calls.caller import bearer
 from services.client import AsyncOperatorClient
+from tests.support.http_streams import error_code, next_message, open_stream
 from tests.support.signing import WALLET
 
 
@@ -43,10 +44,10 @@ async def test_a_link_works_once_and_its_device_renews_until_it_is_signed_out(se
         await http.post("/session", data=(await operator.invite("ivy", ["client"])).code)
         assert await viewer() == "ivy"
         assert len((await operator.call(ListDevicesRequest(person_id="ivy"))).devices) == 2
-        async with http.get("/me/feed") as feed:
+        async with await open_stream(http, "/api/PageService/WatchActivity", {"personId": "ivy"}) as feed:
+            assert "time" in await next_message(feed)
             assert len((await operator.call(SignOutRequest(person_id="ivy"))).devices) == 2
-            with pytest.raises(aiohttp.ClientPayloadError):
-                await feed.read()
+            assert await error_code(feed) == "unauthenticated"
         assert not await viewer()
         assert not await exchange(second)
 

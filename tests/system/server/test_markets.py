@@ -22,6 +22,7 @@ from load_tests.load.processes.server import ServerProcess
 from load_tests.research.cities.city import GeneratedCity
 from services.calls.access import PAGES
 from services.calls.caller import bearer
+from tests.support.http_streams import first_code
 from tests.support.stream import place_request
 from tests.system.in_process import serving
 
@@ -85,15 +86,19 @@ async def test_calls_find_their_market_by_place_by_id_and_by_name(several: Serve
             await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=anna)
 
 
-@pytest.mark.parametrize("path", ["/live/zones", "/live/map", "/live/feed", "/me/feed", "/live/past?time=4e9"])
-async def test_an_operator_of_one_market_sees_nothing_of_another(several: ServerProcess, path: str) -> None:
+async def test_an_operator_of_one_market_sees_nothing_of_another(several: ServerProcess) -> None:
+    streams = {"WatchPicture": {}, "WatchPublicPicture": {}, "ReplayPicture": {"time": "2100-01-01T00:00:00Z"}}
     async with aiohttp.ClientSession(f"http://127.0.0.1:{several.http_port}") as http:
         for markets, wanted, status in ((["paris"], "paris", 200), (["paris"], "lyon", 403), ([], "paris", 403)):
             headers = dict(bearer(several.wallet.issuer.token("operator", "olu", 600, markets), wanted))
-            async with http.get(path, headers=headers) as page:
+            async with http.get("/live/map", headers=headers) as page:
                 assert page.status == status
-            async with http.post("/gig.v1.OversightService/GetMarket", json={}, headers=headers) as called:
-                assert called.status == status
+            for path in ("/gig.v1.OversightService/GetMarket", "/api/PageService/GetMapZones"):
+                async with http.post(path, json={}, headers=headers) as called:
+                    assert called.status == status
+            for method, request in streams.items():
+                code = await first_code(http, f"/api/PageService/{method}", request, headers)
+                assert code == ("ok" if status == 200 else "permission_denied")
 
 
 async def test_a_server_that_others_reach_shows_nothing_without_a_token(postgres) -> None:
@@ -108,6 +113,10 @@ async def test_a_server_that_others_reach_shows_nothing_without_a_token(postgres
         pages = [path for path in PAGES if "{" not in path and not path.startswith("session")]
         assert {path for path in pages if await status(path) != 401} == {"healthz", "readyz", "live/map", "track/job"}
         base = f"http://127.0.0.1:{server.http_port}"
+        assert await first_code(http, f"{base}/api/PageService/WatchPublicPicture?market=a", {}) == "unauthenticated"
+        for method in ("GetMapZones", "ExplainOffer"):
+            async with http.post(f"{base}/api/PageService/{method}?market=a", json={}) as refused:
+                assert refused.status == 401
         async with http.get(f"{base}/live/map?market=c") as unknown:
             assert (await unknown.json())["message"] == "there is no market 'c'"
         async with grpc.aio.insecure_channel(server.target) as channel:

@@ -15,11 +15,10 @@ LIMIT_S = 20.0
 PATHS = (
     *("/", "/me", "/metrics", "/healthz", "/readyz", "/session", "/session/codes", "/assets/plotly.min.js", "/assets/"),
     *(
-        "/live/feed",
+        "/api/PageService/WatchPublicPicture",
         "/live/catalogue",
-        "/live/zones",
-        "/live/decisions/",
-        "/me/feed",
+        "/api/PageService/GetMapZones",
+        "/api/PageService/ExplainOffer",
         "/live/map",
         "/track/job",
         "/api/PayService/GetStatement",
@@ -69,7 +68,7 @@ class Connection:
         self._socket.sendall("\r\n".join(lines).encode("latin-1"))
         response = HTTPResponse(self._socket, method=method)
         response.begin()
-        if response.will_close or response.getheader("Content-Type") == "text/event-stream":
+        if response.will_close:
             self.close()
             self._socket = socket.create_connection(self._address, LIMIT_S)
         else:

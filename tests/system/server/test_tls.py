@@ -169,7 +169,7 @@ async def test_paths_that_are_not_public_require_a_token(postgres) -> None:
 
         for path, denied, allowed in (
             ("/metrics", "courier", "researcher"),
-            ("/live/zones", "client", "operator"),
+            ("/live/catalogue", "client", "operator"),
             ("/healthz", "", "client"),
         ):
             assert await asyncio.to_thread(status, path) == 401

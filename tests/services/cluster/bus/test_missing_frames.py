@@ -10,11 +10,10 @@ import pytest
 from dispatcher.core.errors import NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
-from services.calls.bus import MarketService
 from services.cluster.bus.edge_side import OutgoingConnection, OutgoingStream
 from services.cluster.bus.sending import Traffic
 from services.cluster.bus.worker_side import IncomingConnection
-from tests.support.echo import App, Echo, Pages
+from tests.support.echo import App, Echo
 
 ANSWER = pb.WORKER_FRAME_KIND_ANSWER
 
@@ -60,12 +59,12 @@ async def test_a_worker_asks_for_a_new_beginning_if_a_message_of_the_app_is_miss
     sent: asyncio.Queue[pb.WorkerFrame] = asyncio.Queue()
     hello = courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="bo")).SerializeToString()
     first = pb.EdgeFrame(number=7, kind=pb.EDGE_FRAME_KIND_CONNECT, method="CourierService/Connect", body=hello)
-    echo, pages = Echo(), Pages()
+    echo = Echo()
 
     def send(frame: pb.WorkerFrame, **_patience: bool) -> None:
         sent.put_nowait(frame)
 
-    stream = IncomingConnection(MarketService(echo, pages), first, send, Traffic())
+    stream = IncomingConnection(echo, first, send, Traffic())
     serving = asyncio.create_task(stream.run())
     offline = courier_pb.ConnectRequest(number=2, go_offline=courier_pb.GoOffline()).SerializeToString()
     stream.receive(pb.EdgeFrame(number=7, kind=pb.EDGE_FRAME_KIND_MESSAGE, order=2, body=offline))

@@ -11,7 +11,7 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import NotServed
 from gig.v1 import job_service_pb2 as job_pb
-from services.calls.bus import MarketEntry, MarketService, MemoryBus
+from services.calls.bus import MarketEntry, MemoryBus
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.calls.methods import METHOD_TABLE
@@ -23,7 +23,7 @@ from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets import router as router_module
 from services.edge.markets.router import Router
 from services.edge.serve import ContractMethod
-from tests.support.echo import Echo, Pages
+from tests.support.echo import Echo
 
 ANNA, REQUEST = Caller(CLIENT, "anna", markets=frozenset({ALL_MARKETS})), job_pb.GetJobRequest(job_id="7")
 
@@ -43,11 +43,11 @@ async def test_calls_that_wait_for_a_lost_market_leave_their_places_to_others(me
         return await served.respond(ANNA, Origin(market_id), REQUEST.SerializeToString(), None)
 
     await bus.directory.put(MarketEntry("lost"))
-    await bus.serve(MarketEntry("served"), MarketService(Echo(), Pages()))
+    await bus.serve(MarketEntry("served"), Echo())
     waiting = [asyncio.create_task(answer("lost")) for _ in range(3)]
     assert await answer("served") == b"anna asks for 7"
     assert not any(call.done() for call in waiting)
-    await bus.serve(MarketEntry("lost"), MarketService(Echo(), Pages()))
+    await bus.serve(MarketEntry("lost"), Echo())
     assert await asyncio.gather(*waiting) == [b"anna asks for 7"] * len(waiting)
 
 
@@ -60,5 +60,5 @@ async def test_a_limited_number_of_calls_waits_for_a_lost_market(monkeypatch: py
     await asyncio.sleep(0)
     with pytest.raises(NotServed):
         await router.respond(get("lost"))
-    await bus.serve(MarketEntry("lost"), MarketService(Echo(), Pages()))
+    await bus.serve(MarketEntry("lost"), Echo())
     assert await first == b"anna asks for 7"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
-from typing import Any
 
+from gig.v1.page_service_pb2 import Picture
 from services.worker.recovery import restoring
 from services.worker.recovery.snapshots import SnapshotSchedule
 from services.worker.views import past
@@ -22,7 +22,7 @@ def busy() -> Bench:
     return bench
 
 
-async def moment(postgres, market_id: str, time_us: int) -> dict[str, Any]:
+async def moment(postgres, market_id: str, time_us: int) -> Picture | float:
     found = await asyncio.to_thread(past.past_picture, postgres.dsn, market_id, time_us / 1e6)
     assert found is not None
     return found
@@ -36,8 +36,8 @@ async def test_a_moment_that_takes_long_is_computed_in_several_calls(pool, postg
     past._kept.clear()
     monkeypatch.setattr(past, "READING_S", -1.0)
     shares = []
-    while "progress" in (found := await moment(postgres, "past-long", bench.now)):
-        shares.append(found["progress"])
+    while isinstance(found := await moment(postgres, "past-long", bench.now), float):
+        shares.append(found)
     assert found == at_once
     assert len(shares) == len(bench.log) - 1
     assert shares == sorted(shares)

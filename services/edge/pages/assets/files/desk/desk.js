@@ -16,7 +16,7 @@ import { editZones } from "/assets/desk/zones/editor.js";
 import { showMonth } from "/assets/month/month.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
-import { feed, inMarket } from "/assets/shared/calls.js";
+import { feed } from "/assets/shared/calls.js";
 import { $, badge, button, onThemeChange } from "/assets/shared/elements.js";
 import { clockTime, number, useTimeZone } from "/assets/shared/formats.js";
 import { readIfAllowed, startPage } from "/assets/shared/frame.js";
@@ -126,17 +126,12 @@ function startDispatching() {
 followBoard(isOperator);
 // Times and amounts need the market's time zone and currency, which the first picture has.
 await new Promise((resolve) => {
-  feed(
-    inMarket("/live/feed"),
-    {
-      shapes: (shapes) => map.addShapes(shapes),
-      picture: (picture) => {
-        showPresent(picture);
-        resolve();
-      },
-    },
-    showLostServer,
-  );
+  const receive = ({ picture }) => {
+    map.addShapes(JSON.parse(picture.outlinesJson));
+    showPresent(JSON.parse(picture.json));
+    resolve();
+  };
+  feed(seesPeople ? "PageService/WatchPicture" : "PageService/WatchPublicPicture", {}, receive, showLostServer);
 });
 $("tabs").append(...Object.values(TABS).map(({ link }) => link));
 TABS.reviews?.link.append(reviewCount);

@@ -4,7 +4,7 @@ import { board, courierState, initialsOf, nameOf, onBoard } from "/assets/desk/b
 import { dropTarget } from "/assets/desk/courier_list.js";
 import { heatOf, showLegend } from "/assets/desk/heat.js";
 import { inPast } from "/assets/desk/past.js";
-import { ask, inMarket, readResponse } from "/assets/shared/calls.js";
+import { ask, loadZones } from "/assets/shared/calls.js";
 import { $, colour, el } from "/assets/shared/elements.js";
 import { jobState, placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -236,7 +236,7 @@ class DeskMap {
     if (key === this.#zonesKey) return;
     this.#zonesKey = key;
     try {
-      this.#zones = { features: [], ...(geojson ?? (await readResponse(await fetch(inMarket("/live/zones"))))) };
+      this.#zones = { features: [], ...(geojson ?? (await loadZones())) };
     } catch {
       this.#zonesKey = null;
       return;

@@ -1,7 +1,7 @@
 // The market in numbers: its state at a moment, the last round, waits, earnings, the measures and the latest decisions.
 import { nameOf } from "/assets/desk/board.js";
 import { inPast } from "/assets/desk/past.js";
-import { ask, inMarket, readResponse } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
 import * as decision from "/assets/shared/decision.js";
 import { $, attempting, button, el, figures, openDialog, showItems, table } from "/assets/shared/elements.js";
@@ -201,15 +201,10 @@ const KINDS = [
 $("decision-kind").append(...KINDS.map((kind) => el("option", { value: kind }, words(kind))));
 
 function showDecisions(rows, seesPeople) {
-  const kind = $("decision-kind").value,
-    open = ({ decision_id: decisionId }) =>
-      attempting($("decisions-error"), async () =>
-        decision.open(
-          seesPeople
-            ? (await ask("TransparencyService/ExplainDecision", { decisionId })).decision
-            : await readResponse(await fetch(inMarket(`/live/decisions/${encodeURIComponent(decisionId)}`))),
-        ),
-      );
+  const kind = $("decision-kind").value;
+  const method = seesPeople ? "TransparencyService/ExplainDecision" : "PageService/ExplainOffer";
+  const open = ({ decision_id: decisionId }) =>
+    attempting($("decisions-error"), async () => decision.open((await ask(method, { decisionId })).decision));
   $("decision-kind").hidden = !seesPeople;
   $("decisions-hint").hidden = seesPeople;
   if ($("decisions").contains(document.activeElement)) return; // the list stays while it has the keyboard focus

@@ -1,8 +1,8 @@
 // Time travel: show the market as it was at an earlier moment, one moment or one after the other.
 import { map } from "/assets/desk/map.js";
-import { inMarket, readResponse } from "/assets/shared/calls.js";
+import { stream } from "/assets/shared/calls.js";
 import { $ } from "/assets/shared/elements.js";
-import { exactTime, localTime, share, typedTime } from "/assets/shared/formats.js";
+import { exactTime, localTime, share, timestamp, typedTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
 // Playing shows a step of the market in each frame.
@@ -38,22 +38,24 @@ async function travel(seconds) {
   document.body.dataset.past = seconds;
   $("past").min = Math.min(Number($("past").min), seconds);
   showControls(seconds);
-  const path = inMarket("/live/past"),
-    url = `${path}${path.includes("?") ? "&" : "?"}time=${seconds}`;
-  const chosen = () => number === asked && inPast(); // false once the viewer has chosen another moment
-  let found = await readResponse(await fetch(url));
-  while (chosen() && found.progress !== undefined) {
+  for await (const { progress, picture } of stream("PageService/ReplayPicture", { time: timestamp(seconds) })) {
+    if (number !== asked || !inPast()) return; // the viewer has chosen another moment
+    if (picture) {
+      showMoment(picture, seconds);
+      return;
+    }
     $("past-time").textContent = gettext("{time}: reading the market’s log, {share}", {
       time: exactTime(seconds),
-      share: share(found.progress),
+      share: share(progress),
     });
-    found = await readResponse(await fetch(url));
   }
-  if (!chosen()) return;
-  const { began, shapes, market, points, decisions, zones } = found;
-  $("past").min = Math.floor(began);
-  map.addShapes(shapes);
-  show({ ...market, points, decisions, geojson: zones ? JSON.parse(zones) : {} });
+}
+
+function showMoment({ json, outlinesJson }, seconds) {
+  const picture = JSON.parse(json);
+  $("past").min = Math.floor(picture.began);
+  map.addShapes(JSON.parse(outlinesJson));
+  show({ ...picture, geojson: JSON.parse(picture.geojson || "{}") });
   $("past-time").textContent = exactTime(seconds);
 }
 

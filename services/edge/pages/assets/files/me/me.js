@@ -320,8 +320,8 @@ async function load() {
   }
 }
 
-function showChange({ time, time_zone: timeZone }) {
-  market.time = time;
+function showChange({ time, timeZone = "UTC" }) {
+  market.time = epoch(time);
   useTimeZone(timeZone);
   load();
 }
@@ -350,4 +350,4 @@ if (viewer.role === "courier")
   followPolicy(
     reportForm(gettext("Full notice (PDF)"), () => ({ kind: "REPORT_KIND_NOTICE", format: "REPORT_FORMAT_PDF" })),
   );
-feed(inMarket("/me/feed"), { changed: showChange });
+feed("PageService/WatchActivity", { personId: me }, showChange);

@@ -2,7 +2,7 @@
 import { DELIVERY } from "/assets/orders/fields.js";
 import { openOrderForm, trackingField } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
-import { ask, feed, inMarket, loadMarket, requestId } from "/assets/shared/calls.js";
+import { ask, feed, loadMarket, requestId } from "/assets/shared/calls.js";
 import {
   $,
   attempting,
@@ -16,7 +16,7 @@ import {
   showItems,
   toast,
 } from "/assets/shared/elements.js";
-import { jobState, placeName, shortTime } from "/assets/shared/formats.js";
+import { epoch, jobState, placeName, shortTime } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
@@ -251,11 +251,9 @@ $("more").addEventListener("click", () => {
   endedCount += PAGE;
   load();
 });
-feed(inMarket("/me/feed"), {
-  changed: ({ time }) => {
-    market.time = time;
-    load();
-  },
+feed("PageService/WatchActivity", { personId: clientId }, ({ time }) => {
+  market.time = epoch(time);
+  load();
 });
 ask("PeopleService/GetProfile", { personId: clientId }).then(
   ({ profile }) => {

@@ -1,4 +1,4 @@
-// Calls of the public API, and live feeds.
+// Calls of the public API, and streams that outlast a restart of the server.
 import { $ } from "/assets/shared/elements.js";
 import { useTimeZone } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
@@ -57,8 +57,17 @@ export async function* stream(method, request, signal) {
   head.setUint32(1, text.length);
   const response = await post(method, "application/connect+json", new Blob([head, text]), signal);
   if (!response.ok) await readResponse(response);
+  const reader = response.body.getReader();
+  try {
+    yield* messagesOf(reader);
+  } finally {
+    reader.cancel().catch(() => {}); // the server stops its work when the caller leaves the loop
+  }
+}
+
+async function* messagesOf(reader) {
   let bytes = new Uint8Array();
-  for (const reader = response.body.getReader(); ; ) {
+  for (;;) {
     const end = bytes.length < HEAD ? Infinity : HEAD + new DataView(bytes.buffer).getUint32(1);
     if (bytes.length < end) {
       const { value, done } = await reader.read();
@@ -79,6 +88,12 @@ export async function loadMarket() {
   market.currency = { code: policy.currencyCode, digits: currencyDigits };
   useTimeZone(policy.timeZone || "UTC");
   return policy;
+}
+
+/** Return the zones of the market as a GeoJSON object, which is empty without zones. */
+export async function loadZones() {
+  const { geojson } = await ask("PageService/GetMapZones");
+  return JSON.parse(geojson || "{}");
 }
 
 /** Return the JSON of a response. If the call failed, throws an Error with the server's message, `status` (HTTP), `code` and `details` (Connect). */
@@ -125,11 +140,9 @@ export function showConnection(state, text) {
   }
 }
 
-/** Receive server-sent events, also after a restart of the server. Returns a function that ends them. ``lost()``: runs when they stop coming. */
-export function feed(path, handlers, lost = () => {}) {
-  let source,
-    timer,
-    ended = false;
+/** Pass each response of a stream to ``handle``, also after a restart of the server. ``lost()``: runs when they stop coming. */
+export function feed(method, request, handle, lost = () => {}) {
+  let call, timer;
   const later = (work, delayMs) => {
     clearTimeout(timer);
     timer = setTimeout(work, delayMs);
@@ -137,34 +150,28 @@ export function feed(path, handlers, lost = () => {}) {
   const retry = () => {
     showConnection("away", gettext("reconnecting…"));
     lost();
-    source.close();
-    checkViewer(); // an error event does not contain the status
+    call.abort();
+    checkViewer(); // the token may have expired, or its device may be signed out
     later(open, RETRY_MS);
   };
-  const open = () => {
-    if (ended) return;
-    source = new EventSource(path);
+  const receive = (response) => {
+    showConnection("live", gettext("live"));
     later(retry, SILENCE_MS);
-    for (const [name, handle] of Object.entries(handlers)) {
-      source.addEventListener(name, (event) => {
-        showConnection("live", gettext("live"));
-        later(retry, SILENCE_MS);
-        handle(JSON.parse(event.data));
-      });
+    queueMicrotask(() => handle(response)); // an error while drawing must not look like a lost server
+  };
+  const open = async () => {
+    call?.abort();
+    call = new AbortController();
+    const { signal } = call;
+    later(retry, SILENCE_MS);
+    try {
+      for await (const response of stream(method, request, signal)) receive(response);
+    } catch {
+      // The page says that it reconnects, whatever the reason.
     }
-    source.addEventListener("error", retry);
+    if (!signal.aborted) retry();
   };
   showConnection("", gettext("connecting…"));
+  feeds.add(open);
   open();
-  const reopen = () => {
-    source.close();
-    open();
-  };
-  feeds.add(reopen);
-  return () => {
-    feeds.delete(reopen);
-    ended = true;
-    clearTimeout(timer);
-    source.close();
-  };
 }

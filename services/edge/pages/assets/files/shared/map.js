@@ -1,5 +1,5 @@
 // A map with streets, zones, pins and a line, drawn by MapLibre in the colours of the page.
-import { inMarket, readResponse } from "/assets/shared/calls.js";
+import { inMarket, loadZones, readResponse } from "/assets/shared/calls.js";
 import { colour, el, icon, loaded, onThemeChange } from "/assets/shared/elements.js";
 import { extentOf, ringsOf } from "/assets/shared/extent.js";
 import { gettext } from "/assets/shared/language.js";
@@ -151,8 +151,8 @@ export class StreetMap {
 
   /** Draw the zones as land, if there are no streets and the viewer may read the zones. */
   async drawLand() {
-    const response = this.#base.tiles ? null : await fetch(inMarket("/live/zones")).catch(() => null);
-    if (response?.ok) this.setZones(await response.json());
+    const zones = this.#base.tiles ? null : await loadZones().catch(() => null);
+    if (zones) this.setZones(zones);
   }
 
   /** Give a source new features. Each change draws the whole map again, so the same features are left alone. */

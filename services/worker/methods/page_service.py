@@ -1,0 +1,75 @@
+"""PageService: the pictures of the desk, now and in the past, and when a person's page must read its data again."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Hashable
+from time import monotonic
+
+from dispatcher.core.errors import NotFound
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.privacy import for_anyone
+from dispatcher.log import lookups
+from dispatcher.market import queries
+from gig.v1 import page_service_pb2 as pb
+from services.calls.call import Call
+from services.worker.views.attention_sources import OverviewSources
+from services.worker.views.past import PastPictures
+from services.worker.views.pictures import PUBLIC, Pictures
+
+# Wall seconds between two looks at a person's activity, and the most between two responses.
+LOOK_EVERY_S, RESPOND_EVERY_S = 1.0, 5.0
+
+
+class PageService:
+    def __init__(self, sources: OverviewSources, past: PastPictures) -> None:
+        self._served, self._pictures, self._past = sources.served, Pictures(sources), past
+
+    async def watch_public_picture(
+        self, _call: Call[pb.WatchPublicPictureRequest]
+    ) -> AsyncGenerator[pb.WatchPublicPictureResponse, None]:
+        async for picture in self._pictures.each(PUBLIC):
+            yield pb.WatchPublicPictureResponse(picture=picture)
+
+    async def watch_picture(self, call: Call[pb.WatchPictureRequest]) -> AsyncGenerator[pb.WatchPictureResponse, None]:
+        async for picture in self._pictures.each(call.caller.role):
+            yield pb.WatchPictureResponse(picture=picture)
+
+    async def replay_picture(
+        self, call: Call[pb.ReplayPictureRequest]
+    ) -> AsyncGenerator[pb.ReplayPictureResponse, None]:
+        time_s = min(micros(call.request.time), self._served.clock.now()) / SECOND
+        while isinstance(found := await self._past.at(self._served.market_id, time_s), float):
+            yield pb.ReplayPictureResponse(progress=found)
+        yield pb.ReplayPictureResponse(picture=found)
+
+    async def explain_offer(self, call: Call[pb.ExplainOfferRequest]) -> pb.ExplainOfferResponse:
+        served, decision_id = self._served, call.request.decision_id
+        row = await lookups.decision(await served.current_tables(), served.market_id, decision_id)
+        decision = row and explain(row.event, decision_id, row.person_id, queries.policy(served.market))
+        if not decision or not decision.HasField("offer"):
+            raise NotFound("offer", decision_id)
+        return pb.ExplainOfferResponse(decision=for_anyone(decision))
+
+    async def get_map_zones(self, _call: Call[pb.GetMapZonesRequest]) -> pb.GetMapZonesResponse:
+        return pb.GetMapZonesResponse(geojson=queries.zones_geojson(self._served.market))
+
+    async def watch_activity(
+        self, call: Call[pb.WatchActivityRequest]
+    ) -> AsyncGenerator[pb.WatchActivityResponse, None]:
+        served, person_id = self._served, call.request.person_id
+        while True:
+            reported, until_s = self._activity(person_id), monotonic() + RESPOND_EVERY_S
+            time_zone = queries.policy(served.market).time_zone
+            yield pb.WatchActivityResponse(time=timestamp(served.clock.now()), time_zone=time_zone)
+            while self._activity(person_id) == reported and monotonic() < until_s:
+                await asyncio.sleep(LOOK_EVERY_S)
+
+    def _activity(self, person_id: str) -> Hashable:
+        """Return a value that changes whenever the work, the pay or the ratings of a courier change."""
+        record = self._served.measures.records.couriers.get(person_id)
+        if record is None:
+            return None
+        work = record.phase, tuple(record.jobs), record.offers_made, record.open_offers
+        return *work, sum(record.pay.values()), record.score.ratings
