@@ -99,22 +99,14 @@ class RatingBook:
 
     def add(self, person_id: str, rater_id: str, stars: int, at_s: float, rules: ScoreRules) -> float:
         """Add a rating, and return its leniency-corrected stars. Add a person's ratings in chronological order."""
-        person = self.rated.get(person_id)
-        if person is None:
-            person = self.rated[person_id] = Rated(as_of_s=at_s)
-        rater = self.raters.get(rater_id)
-        if rater is None:
-            rater = self.raters[rater_id] = Rater()
+        person = self.rated.setdefault(person_id, Rated(as_of_s=at_s))
+        rater = self.raters.setdefault(rater_id, Rater())
         counted = self.counted_stars(rater_id, stars, rules)
         # Compare the stars with the score before this rating.
-        decay = _decay(at_s - person.as_of_s, rules.half_life_s)
-        weighted_sum, weight = person.weighted_sum * decay, person.weight * decay
-        mean = self.market_mean(rules)
-        total_weight = rules.prior_weight + weight
-        score_before = _mean(rules.prior_weight * mean + weighted_sum, total_weight, mean)
-        rater.residual_sum += stars - score_before
+        rater.residual_sum += stars - self.score(person_id, at_s, rules)
         rater.given += 1
-        person.weighted_sum, person.weight = weighted_sum + counted, weight + 1.0
+        decay = _decay(at_s - person.as_of_s, rules.half_life_s)
+        person.weighted_sum, person.weight = person.weighted_sum * decay + counted, person.weight * decay + 1.0
         person.as_of_s = at_s
         person.ratings += 1
         self.total += counted

@@ -8,7 +8,7 @@ from typing import Any
 
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.empty_pb2 import Empty
-from google.protobuf.unknown_fields import UnknownFieldSet
+from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # no stubs
 
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -50,7 +50,7 @@ REMOVED: dict[str, tuple[tuple[int, ...], set[int | bytes | None]]] = {
 def drop_removed(policy: policy_pb.Policy) -> None:
     """Drop the removed parameters of a policy, in place. Warn of those whose setting no longer applies."""
     encoded = policy.SerializeToString()
-    policy.DiscardUnknownFields()
+    policy.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
     if policy.SerializeToString() == encoded:
         return
     if line := _encoded_value(encoded, (*_LEARNED_TRAVEL, 1)):

@@ -25,7 +25,7 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
 
     Raises DamagedLog if an event cannot be applied.
     """
-    market, direct, rows = Market.new(), set[str](), {}
+    market, direct, rows = Market.new(), set[str](), dict[str, tuple[float, ...]]()
     for event in events:
         # The flag of a completion follows it on the log.
         for job_id in _disturbed(market.state, event):
