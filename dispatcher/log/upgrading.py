@@ -24,7 +24,7 @@ class _ConvertingReader(LogReader):
 
 async def in_present_form(reader: LogReader) -> LogReader:
     """Return a reader that yields the events of the same log in the present form, and changes nothing."""
-    if await reader.database.fetchval(query("needs_upgrade"), reader.market_id):
+    if await reader.database.fetchval(query("needs_conversion"), reader.market_id):
         return _ConvertingReader(reader.database, reader.market_id)
     return reader
 
@@ -37,7 +37,7 @@ async def upgrade_log(store: LogStore) -> bool:
     that cannot be read, or StaleWriter if another process acquires the market meanwhile.
     """
     market_id = store.market_id
-    if not await store.pool.fetchval(query("needs_upgrade"), market_id):
+    if not await store.pool.fetchval(query("needs_conversion"), market_id):
         return False
     log.info("upgrading the log of market %r: reading %d events", market_id, store.last_sequence)
     async with store.pool.acquire() as connection, connection.transaction():

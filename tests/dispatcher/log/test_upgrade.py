@@ -41,7 +41,7 @@ async def stored(pool: asyncpg.Pool, market_id: str, events: list[Event]) -> Log
     await store.acquire()
     await store.append(events)
     await store.save_snapshot(b"", "", len(events))
-    await pool.execute("UPDATE market SET needs_upgrade = true WHERE market_id = $1", market_id)
+    await pool.execute("UPDATE market SET needs_conversion = true WHERE market_id = $1", market_id)
     return store
 
 

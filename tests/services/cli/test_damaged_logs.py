@@ -182,7 +182,7 @@ async def test_an_upgrade_refuses_a_repair_before_the_latest_snapshot_and_change
     market = f"damaged-{next(_numbers)}"
     await restoring.restore(pool, market, DAY.log)
     await pool.execute(query("rewrite_event"), market, [PLACE], [damaged(damage)[PLACE - 1].SerializeToString()])
-    await pool.execute("UPDATE market SET needs_upgrade = true WHERE market_id = $1", market)
+    await pool.execute("UPDATE market SET needs_conversion = true WHERE market_id = $1", market)
 
     async def stored() -> list[set[tuple[object, ...]]]:
         selects = (f"SELECT * FROM {table} WHERE market_id = $1" for table in ("event", "snapshot", "job"))

@@ -12,9 +12,11 @@ import asyncpg
 import pytest
 from typer.testing import CliRunner
 
-from dispatcher.core.errors import OlderDatabase
+from dispatcher.core.errors import DamagedLog, OlderDatabase
+from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, open_pool
 from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import pay_service_pb2 as pay_pb
@@ -23,6 +25,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres
+from tests.support.hosting import market_host
 from tests.support.kit import HERE
 from tests.support.signing import caller, signed_channel
 from tests.support.stream import place_request
@@ -88,6 +91,23 @@ async def test_it_is_served_with_the_ledger_equal_to_the_cent(old, postgres: Emb
     outcome = await asyncio.to_thread(CliRunner().invoke, app(), command)
     report = json.loads(outcome.stdout.splitlines()[0])
     assert (report["events"], report["faults"]) == (len(after), 0)
+
+
+async def test_a_repaired_log_is_refused_also_after_that_commit_has_served_it_again(old) -> None:
+    dsn, connection = old
+    # Field 14 was event_skipped.
+    skipped = events_pb.Event(sequence=9, time={"seconds": 1}).SerializeToString() + b"\x72\x00"
+    await connection.execute(query("rewrite_event"), MARKET, [9], [skipped])
+    queries = ("TABLE event ORDER BY sequence", "TABLE snapshot ORDER BY sequence", "TABLE job ORDER BY job_id")
+    before = [await connection.fetch(one) for one in queries]
+    async with await open_pool(dsn) as pool:
+        for _ in range(2):
+            host = market_host(pool, MARKET)
+            with pytest.raises(DamagedLog, match=r"event 9 .* gig log repair.* go back .* gig restore --until 8,"):
+                await host.start()
+            await host.abandon()
+            await connection.execute("UPDATE market SET needs_upgrade = false")  # as a start of that commit does
+    assert [await connection.fetch(one) for one in queries] == before
 
 
 async def test_it_gets_the_schema_of_a_new_database(old, postgres: EmbeddedPostgres) -> None:

@@ -1,0 +1,1 @@
+SELECT needs_conversion FROM market WHERE market_id = $1

@@ -1,1 +1,0 @@
-SELECT needs_upgrade FROM market WHERE market_id = $1
