@@ -84,13 +84,10 @@ def delete_replaced(folder: Path, market_id: str) -> None:
 
 
 def last_event_of(part: Part) -> events_pb.Event:
-    """Return the last event of a file. Raise BackupError if the file is damaged or does not match its name."""
-    try:
-        event = last_event(part.path)
-    except LogFileError as error:
-        raise BackupError(str(error)) from error
+    """Return the last event of a file. Raise LogFileError if the file is damaged or does not match its name."""
+    event = last_event(part.path)
     if event.sequence != part.last:
-        raise BackupError(f"{part.path}: ends with event {event.sequence}, not {part.last}")
+        raise LogFileError(f"{part.path}: ends with event {event.sequence}, not {part.last}")
     return event
 
 
@@ -133,17 +130,14 @@ async def write_part(
 
 
 def events_of(parts: list[Part]) -> Iterator[events_pb.Event]:
-    """Yield all events of a backup. Raise BackupError for a damaged file, or one that does not match its name."""
+    """Yield all events of a backup. Raise LogFileError for a damaged file, or one that does not match its name."""
     for part in parts:
         sequence = part.first - 1
-        try:
-            for event in read_log_part(part.path, sequence):
-                sequence = event.sequence
-                yield event
-        except LogFileError as error:
-            raise BackupError(str(error)) from error
+        for event in read_log_part(part.path, sequence):
+            sequence = event.sequence
+            yield event
         if sequence != part.last:
-            raise BackupError(f"{part.path}: ends with event {sequence}, not {part.last}")
+            raise LogFileError(f"{part.path}: ends with event {sequence}, not {part.last}")
 
 
 def _sync(path: Path) -> None:

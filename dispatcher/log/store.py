@@ -162,6 +162,10 @@ class LogReader:
         """Return the last sequence on the log; 0 for an unknown market."""
         return int(await self.database.fetchval(query("last_sequence"), self.market_id) or 0)
 
+    async def snapshot_sequences(self) -> list[int]:
+        """Return the sequences of the snapshots, the latest first."""
+        return [row["sequence"] for row in await self.database.fetch(query("snapshot_sequences"), self.market_id)]
+
     async def latest_snapshot(self, before: int = FROM_THE_END) -> tuple[snapshot_pb.MarketSnapshot, str] | None:
         """Return market and measures of the last snapshot with a sequence below ``before``, or None."""
         row = await self.database.fetchrow(query("snapshot_before"), self.market_id, before)

@@ -44,9 +44,9 @@ class RedactedEvents:
     touched: Touched = field(default_factory=Touched)
 
 
-async def erased_person(connection: Connection, market_id: str, person_id: str, pseudonym: str) -> Erased:
+async def erased_person(pool: asyncpg.Pool, market_id: str, person_id: str, pseudonym: str) -> Erased:
     """Look up what is needed to redact a person's records. The tables must be up to date with the log."""
-    jobs = await connection.fetch(query("jobs_as_client"), market_id, person_id)
+    jobs = await pool.fetch(query("jobs_as_client"), market_id, person_id)
     return Erased(person_id, pseudonym, frozenset(row["job_id"] for row in jobs))
 
 

@@ -20,7 +20,6 @@ from time import monotonic
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, WrongState
 from dispatcher.core.ids import PSEUDONYM
-from dispatcher.core.redaction import Erased
 from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.erasure import check_known, is_known
 from dispatcher.log.sql import DATABASE_ERRORS, only_row, query
@@ -30,7 +29,6 @@ from gig.v1 import types_pb2 as types_pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks
 from services.worker.host.erasure import new_pseudonym
-from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.log_rewriting import ErasureParts, rewrite_log
 
 log = logging.getLogger(__name__)
@@ -99,7 +97,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     served = parts.served
     pool = served.database.pool
     row = await only_row(pool, "begin_erasure", served.market_id, person_id, pseudonym)
-    erased = await _erased(served, person_id, row["pseudonym"])
+    erased = await erasure.erased_person(await served.current_tables(), served.market_id, person_id, row["pseudonym"])
     events: int | None = row["events"]
     if events is None:  # no earlier attempt has rewritten the log
         try:
@@ -115,11 +113,6 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     await pool.execute(query("remember_erased"), served.market_id, served.market.derived_id("erased", person_id))
     await pool.execute(query("end_erasure"), served.market_id, person_id)
     return Erasure(erased.pseudonym, events)
-
-
-async def _erased(served: ServedMarket, person_id: str, pseudonym: str) -> Erased:
-    async with (await served.current_tables()).acquire() as connection:
-        return await erasure.erased_person(connection, served.market_id, person_id, pseudonym)
 
 
 # --- Requests

@@ -24,14 +24,13 @@ from dispatcher.log.sql import DATABASE_ERRORS, Connection, begin_rewriting, que
 from dispatcher.log.store import COMMAND_LIMIT_S, LogReader, packed
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
-from dispatcher.measures import Measures
 from services.runtime.logs import redact_error
 from services.runtime.warm_process import background_process
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.served_market import ServedMarket
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
-from services.worker.recovery.snapshots import INCOMPLETE, SnapshotSchedule
+from services.worker.recovery.snapshots import INCOMPLETE, SnapshotSchedule, usable_measures
 from services.worker.streams.sessions import Sessions
 
 log = logging.getLogger(__name__)
@@ -81,9 +80,8 @@ def _renamed(market: Market, measures: str, erased: Erased, touched: Touched) ->
 
 def _renamed_measures(text: str, erased: Erased) -> str:
     """Return the measures with the pseudonym. If they are unreadable, the next start computes them from the log."""
-    try:
-        measures = Measures.from_json(text)
-    except ValueError:
+    measures = usable_measures(text)
+    if measures is None:
         return INCOMPLETE
     measures.rename(erased.person_id, erased.pseudonym)
     return measures.to_json()
@@ -158,20 +156,20 @@ class LogRewriting:
             await begin_rewriting(self._connection, self._served.market_id)
             queries.check_erasable(self._served.market, self._erased.person_id)
             # No snapshot is newer than this event, so the search finds every record to rename in the snapshots.
-            await self._search_until(self._durable())
+            await self._search_until(self._served.durable_sequence)
             await self._rename_snapshots()
             # Only this transaction sees the rewritten log.
             loader, reader = self._parts.loader, LogReader(self._connection, self._served.market_id)
             copy = await loader.latest_snapshot(reader)
             await loader.advance(copy, reader, self._searched)
-            while self._durable() - self._searched > MAX_IN_PAUSE:
-                await self._search_until(self._durable())
+            while self._served.durable_sequence - self._searched > MAX_IN_PAUSE:
+                await self._search_until(self._served.durable_sequence)
                 await loader.advance(copy, reader, self._searched)
             async with self._parts.eraser.pause():
                 # The person's own commands are refused, but others may have opened a review.
                 queries.check_not_reviewed(self._served.market, self._erased.person_id)
                 await self._search_tail()
-                await loader.advance(copy, reader, self._durable())
+                await loader.advance(copy, reader, self._served.durable_sequence)
                 await erasure.end_rewriting(
                     self._connection, self._served.market_id, self._epoch, self._erased.person_id, self._events
                 )
@@ -183,9 +181,6 @@ class LogRewriting:
             raise
         return self._events
 
-    def _durable(self) -> int:
-        return self._served.durable_sequence
-
     async def _search_until(self, sequence: int) -> None:
         while self._searched < sequence:
             until, began_s = min(self._searched + EVENTS_PER_SEARCH, sequence), monotonic()
@@ -194,7 +189,7 @@ class LogRewriting:
             await asyncio.sleep(REST * (monotonic() - began_s))
 
     async def _search_tail(self) -> None:
-        left = self._durable() - self._searched
+        left = self._served.durable_sequence - self._searched
         rows = await self._connection.fetch(query("read"), self._served.market_id, self._searched, left)
         bodies = (row["body"] for row in rows)
         await self._write(erasure.redact(enumerate(bodies, start=self._searched + 1), self._erased))
@@ -207,8 +202,8 @@ class LogRewriting:
     async def _rename_snapshots(self) -> None:
         """Rename the person in all snapshots. Delete unusable ones, which may contain the name."""
         market_id, latest = self._served.market_id, 0
-        for row in await self._connection.fetch(query("snapshot_sequences"), market_id):
-            sequence, began_s = row["sequence"], monotonic()
+        for sequence in await LogReader(self._connection, market_id).snapshot_sequences():
+            began_s = monotonic()
             renamed = await self._run_in_process(rename_snapshot, self._erased, self._touched, sequence)
             if renamed is None:
                 await self._connection.execute(query("drop_snapshot"), market_id, sequence)

@@ -48,10 +48,7 @@ def retain_in_process(dsn: str, market_id: str, privacy: bytes, now_us: int, num
     """Apply the policy, and return the number of changed events by stage. Runs in a separate process."""
 
     async def run() -> dict[str, int]:
-        pool = await open_pool(dsn, size=1)
-        try:
+        async with await open_pool(dsn, size=1) as pool:
             return await apply_retention(pool, market_id, policy_pb.PrivacyPolicy.FromString(privacy), now_us, numbers)
-        finally:
-            await pool.close()
 
     return asyncio.run(run())

@@ -10,7 +10,6 @@ from time import monotonic
 
 from dispatcher.core.errors import DamagedLog, TablesBehind
 from dispatcher.log.files import replay_error
-from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
 from dispatcher.log.upgrading import in_present_form, upgrade_log
 from dispatcher.market import Market
@@ -21,7 +20,7 @@ from services.worker.host.applied_event import AppliedEvent, applied
 from services.worker.host.memory import Database
 from services.worker.host.projector import Backlog, Projector
 from services.worker.recovery.market_copy import MAX_WAITING, MarketCopy
-from services.worker.recovery.snapshots import SnapshotSchedule, restore_latest, save_snapshot
+from services.worker.recovery.snapshots import SnapshotSchedule, restore_latest, save_snapshot, usable_measures
 from services.worker.streams.messages import EVENTS, RecentMessages
 from services.worker.streams.publication import apply_to_measures
 
@@ -73,7 +72,7 @@ class Loader:
             copy = await self._restore(store, in_tables, store.last_sequence)
             self.snapshots.saved(copy.market.sequence)
         else:
-            self.snapshots.saved(await _latest_snapshot(store))
+            self.snapshots.saved(max(await store.snapshot_sequences(), default=0))
         market, measures = copy.market, copy.measures
         if market.sequence < store.last_sequence:
             async for event in store.read(market.sequence):
@@ -171,10 +170,9 @@ class Loader:
         If they cannot be read, as after an upgrade that changes a measure, compute them from the log. The writer of the
         market saves the snapshot again with them.
         """
-        try:
-            return await asyncio.to_thread(Measures.from_json, text)
-        except ValueError:
-            log.warning("the snapshot has no usable measures: computing them from %d events", market.sequence)
+        if (saved := await asyncio.to_thread(usable_measures, text)) is not None:
+            return saved
+        log.warning("the snapshot has no usable measures: computing them from %d events", market.sequence)
         measures = await self._compute_measures(reader, market.sequence)
         if reader is self.database.store:
             await self._save_snapshot(market, measures)
@@ -207,8 +205,3 @@ async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator
 def _missing(reader: LogReader, market: Market) -> DamagedLog:
     """Return the error for a log that ends too early, after the market's last event."""
     return DamagedLog(reader.market_id, market.sequence + 1, "missing", "the row is missing")
-
-
-async def _latest_snapshot(store: LogReader) -> int:
-    """Return the sequence of the latest snapshot, or 0."""
-    return int(await store.database.fetchval(query("snapshot_sequences"), store.market_id) or 0)

@@ -9,7 +9,7 @@ import asyncio
 import logging
 from concurrent.futures import BrokenExecutor
 
-from dispatcher.log.sql import DATABASE_ERRORS, query
+from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool
 from dispatcher.market import Market
 from dispatcher.measures import Measures
@@ -65,8 +65,7 @@ async def restore_latest(store: LogReader, before: int = FROM_THE_END) -> tuple[
     If there is no such snapshot, return an empty market and None. A damaged snapshot only costs time, because an
     earlier snapshot, or the log alone, leads to the same state.
     """
-    for row in await store.database.fetch(query("snapshot_sequences"), store.market_id):
-        sequence = row["sequence"]
+    for sequence in await store.snapshot_sequences():
         if sequence >= before:
             continue
         try:
@@ -123,23 +122,20 @@ def save_in_process(dsn: str, market_id: str, epoch: int, sequence: int) -> None
 
 
 async def _save(dsn: str, market_id: str, epoch: int, sequence: int) -> None:
-    pool = await open_pool(dsn, size=1)
-    try:
+    async with await open_pool(dsn, size=1) as pool:
         store = LogStore(pool, market_id)
         store.epoch = epoch
         market, saved_measures = await restore_latest(store)
-        measures = Measures() if saved_measures is None else _read_measures(saved_measures)
+        measures = Measures() if saved_measures is None else usable_measures(saved_measures)
         async for event in store.read(market.sequence):
             if event.sequence > sequence:
                 break
             market.apply([event])
             measures = _with_event(measures, event)
         await save_snapshot(store, market, measures)
-    finally:
-        await pool.close()
 
 
-def _read_measures(text: str) -> Measures | None:
+def usable_measures(text: str) -> Measures | None:
     """Return the measures of a snapshot, or None if they are incomplete or of another version."""
     try:
         return Measures.from_json(text)

@@ -129,8 +129,7 @@ async def _nearest(reader: LogReader, last: int, time_us: int) -> Past:
         if past.market_id == market_id and past.market.sequence <= last and past.measures.records.now_us <= time_us
     ]
     past = max(usable, key=lambda past: past.market.sequence, default=None)
-    snapshots = await reader.database.fetch(query("snapshot_sequences"), market_id)
-    saved = max((row["sequence"] for row in snapshots if row["sequence"] <= last), default=0)
+    saved = max((sequence for sequence in await reader.snapshot_sequences() if sequence <= last), default=0)
     if past is None or past.market.sequence < saved:
         market, stored = await restore_latest(reader, before=last + 1)
         try:

@@ -131,7 +131,7 @@ READERS: Mapping[str, Reader] = {
         lambda folder: list(read_log(folder / "log.gz")),
         (LogFileError,),
     ),
-    "backup": Reader(samples.backup, lambda folder: list(events_of(parts_of(folder))), (BackupError,)),
+    "backup": Reader(samples.backup, lambda folder: list(events_of(parts_of(folder))), (BackupError, LogFileError)),
     "trace-log": Reader(lambda: [{"log": samples.log()}], _trace("log", "log"), TRACE),
     "trace-csv": Reader(partial(encoded, samples.PLAIN), _trace("file.csv", "csv"), TRACE),
     "trace-chicago-tnp": Reader(
