@@ -75,6 +75,14 @@ class NotFound(DispatchError):
         super().__init__(f"{words.upper()}_NOT_FOUND", message, **{f"{words}_id": name})
 
 
+class NotInMemory(NotFound):
+    """The market does not remember a job. If it has ended long ago, decide again with the job from the tables."""
+
+    def __init__(self, job_id: str) -> None:
+        super().__init__("job", job_id)
+        self.job_id = job_id
+
+
 class WrongState(DispatchError):
     """The request is valid, but not possible in the current state. The message says why."""
 

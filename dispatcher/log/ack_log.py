@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from dispatcher.core.commands import Request, idempotency_key
+from dispatcher.core.commands import Identity, idempotency_key
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 
@@ -172,5 +172,5 @@ class AckCheck:
 
     def _jobs_of(self, client_id: str, request_id: str) -> list[str]:
         """Return the jobs that a client's request placed."""
-        request = Request("client", client_id, "JobService/PlaceJob", (request_id,), 0)
+        request = Identity("client", client_id, "JobService/PlaceJob", (request_id,), 0)
         return self._placed.get(idempotency_key(self._secret, request).call_key, [])

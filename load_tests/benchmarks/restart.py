@@ -23,6 +23,7 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.log.projections import Projections
 from dispatcher.log.store import LogStore, open_pool
@@ -31,6 +32,7 @@ from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import job_service_pb2_grpc as rpc
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
 from load_tests.load.people.clients import place_request
 from load_tests.load.processes.server import UNLIMITED, ServerProcess, scratch_directory
@@ -97,7 +99,7 @@ def _log(wanted: int, live_jobs: int) -> Iterator[events_pb.Event]:
     now = market.time_us + SECOND
     for number in range(live_jobs):
         request = place_request(f"waiting-{number}")
-        command = commands.PlaceJob(job_id=f"waiting-{number}", client_id=request.client_id, spec=request.spec)
+        command = Command(PlaceJobRequest(client_id=request.client_id, spec=request.spec), item_id=f"waiting-{number}")
         events = market.decide(command, now + number)
         market.apply(events)
         yield from events
@@ -178,7 +180,9 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
 
 async def _make(host: MarketHost, maker: Snapshots, snapshots: int) -> None:
     for number in range(snapshots):
-        command = commands.RecordAccess(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
+        command = Command(
+            commands.RecordAccess(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
+        )
         await host.served.submit(command, lambda _market: None)
         await host.served.current_tables()
         await maker.save(host.market.sequence)

@@ -15,7 +15,7 @@ import psutil
 from prometheus_client import Histogram
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.times import SECOND
@@ -26,6 +26,7 @@ from geo.travel.roads.files import folder_of
 from geo.travel.roads.table import RoadTable
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_service_pb2 import QuoteJobRequest
 from load_tests.benchmarks.harness import Result
 from matching.problem import OpenJobs
 from services.routing.router import RouterConfig, Routers
@@ -61,7 +62,7 @@ async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> 
         await asyncio.wait(tasks)
 
 
-def _quotes(jobs: OpenJobs, profile: Profile) -> Sequence[commands.QuoteJob]:
+def _quotes(jobs: OpenJobs, profile: Profile) -> Sequence[Command]:
     def place(latitude: float, longitude: float) -> types_pb.Place:
         return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
 
@@ -69,12 +70,14 @@ def _quotes(jobs: OpenJobs, profile: Profile) -> Sequence[commands.QuoteJob]:
     spec = partial(job_pb.JobSpec, kind=types_pb.JOB_KIND_DELIVERY, vehicle_types=vehicles)
     pickups, dropoffs = map(place, jobs.latitude, jobs.longitude), map(place, jobs.to_latitude, jobs.to_longitude)
     return [
-        commands.QuoteJob(job_id=f"job-{number}", client_id=f"client-{number}", spec=spec(pickup=start, dropoff=end))
+        Command(
+            QuoteJobRequest(client_id=f"client-{number}", spec=spec(pickup=start, dropoff=end)), item_id=f"job-{number}"
+        )
         for number, (start, end) in enumerate(zip(pickups, dropoffs, strict=True))
     ]
 
 
-async def _quote(market: Market, routes: Routes, command: commands.QuoteJob) -> None:
+async def _quote(market: Market, routes: Routes, command: Command) -> None:
     async def attempt(may_wait: bool) -> None:
         market.apply(routes.decided(partial(market.decide, command, NOW_US), may_wait))
 

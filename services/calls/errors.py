@@ -42,6 +42,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
         errors.UnclearAddress: grpc.StatusCode.INVALID_ARGUMENT,
         errors.PolicyError: grpc.StatusCode.INVALID_ARGUMENT,
         errors.NotFound: grpc.StatusCode.NOT_FOUND,
+        errors.NotInMemory: grpc.StatusCode.NOT_FOUND,
         errors.WrongState: grpc.StatusCode.FAILED_PRECONDITION,
         errors.TakenOver: grpc.StatusCode.FAILED_PRECONDITION,
         errors.NotYours: grpc.StatusCode.FAILED_PRECONDITION,

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass
+from functools import partial
 from time import monotonic
 from typing import Any
 
@@ -45,6 +46,7 @@ from services.worker.methods.people_service import PeopleService
 from services.worker.methods.rating_service import RatingService
 from services.worker.methods.tracking import Tracker
 from services.worker.methods.transparency_service import TransparencyService
+from services.worker.methods.writes import is_ordinary, write
 from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.retention import Retention
@@ -55,29 +57,28 @@ from services.worker.views.past import PastPictures
 
 # --- Calls
 
-# The class and the function that carry out each method. Connection serves the method Connect, a courier's stream.
-_FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
-    {
-        path_of(method): (service, python_name(method))
-        for service in (
-            JobService,
-            CourierService,
-            RatingService,
-            PayService,
-            TransparencyService,
-            OversightService,
-            OperationsService,
-            AccessService,
-            PeopleService,
-            PageService,
-        )
-        for method in SERVICES[service.__name__].methods
-        if hasattr(service, python_name(method))
-    },
-    METHODS,
-    "functions that carry out the methods of the contract",
-    without={"CourierService/Connect"},
+_SERVICES = (
+    JobService,
+    CourierService,
+    RatingService,
+    PayService,
+    TransparencyService,
+    OversightService,
+    OperationsService,
+    AccessService,
+    PeopleService,
+    PageService,
 )
+# The methods with a function of their own, which has their name, and the class of this function.
+_WITH_FUNCTION: Mapping[str, type[Any]] = {
+    path_of(method): service
+    for service in _SERVICES
+    for method in SERVICES[service.__name__].methods
+    if hasattr(service, python_name(method))
+}
+_ORDINARY = {path for path, method in METHODS.items() if path not in _WITH_FUNCTION and is_ordinary(method)}
+# Connection serves the method Connect, a courier's stream.
+complete({*_WITH_FUNCTION, *_ORDINARY}, METHODS, "rules and functions of methods", without={"CourierService/Connect"})
 
 
 class MarketWorker:
@@ -110,7 +111,8 @@ class MarketWorker:
         )
         by_class = {type(service): service for service in services}
         self._methods: Mapping[str, Callable[[Call[Any]], Any]] = {
-            path: getattr(by_class[service], function) for path, (service, function) in _FUNCTIONS.items()
+            **dict.fromkeys(_ORDINARY, partial(write, served)),
+            **{path: getattr(by_class[one], python_name(METHODS[path])) for path, one in _WITH_FUNCTION.items()},
         }
         tracker = Tracker(served, host.courier_views)
         self._edge_methods: Mapping[str, Callable[[Call[Any]], Awaitable[Message]]] = {

@@ -14,9 +14,11 @@ from typing import Any
 import pytest
 from grpc_health.v1 import health_pb2
 
-from dispatcher.core import commands, complete, errors, events
+from dispatcher.core import complete, errors, events
 from dispatcher.core.complete import IncompleteTable
 from dispatcher.core.events import EVENT_KINDS, Use
+from dispatcher.market.state.rules import RULES
+from gig.v1.operations_service_pb2 import ResumeIntakeRequest
 from matching.filters import registry
 from services.calls import contract
 from tests.support.sources import import_again
@@ -115,7 +117,7 @@ def test_a_handler_of_an_event_that_the_contract_does_not_know_stops_the_import(
 
 
 class New:
-    """A command or an error that is in no table."""
+    """An error that is in no table."""
 
 
 WITHOUT_OPTIONS = health_pb2.DESCRIPTOR.services_by_name["Health"].methods_by_name["Check"]
@@ -126,7 +128,6 @@ NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.E
     ("source", "attribute", "value", "new", "names"),
     [
         (events, "BODIES", (*events.BODIES, "job_danced"), "job_danced", ["dispatcher.market.engine.apply"]),
-        (commands, "COMMANDS", (*commands.COMMANDS, New), "New", ["dispatcher.market.engine.market"]),
         (errors, "CONDITIONS", (*errors.CONDITIONS, New), "New", ["services.calls.errors"]),
         (
             *(registry, "EligibilityFilter", NEW_FILTER, "MOOD"),
@@ -137,10 +138,16 @@ NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.E
             ["services.calls.methods"],
         ),
     ],
-    ids=["event", "command", "error", "filter", "method"],
+    ids=["event", "error", "filter", "method"],
 )
 def test_a_new_name_without_an_entry_stops_the_import(source, attribute, value, new, names, monkeypatch) -> None:
     monkeypatch.setattr(source, attribute, value)
     for name in names:
         with pytest.raises(IncompleteTable, match=new):
             import_again(name, monkeypatch)
+
+
+def test_a_method_without_a_rule_or_a_function_stops_the_import(monkeypatch) -> None:
+    monkeypatch.delitem(RULES, ResumeIntakeRequest)
+    with pytest.raises(IncompleteTable, match="OperationsService/ResumeIntake"):
+        import_again("services.worker.market_runtime", monkeypatch)

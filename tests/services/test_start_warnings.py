@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import queries
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.runtime.settings import resolve
 from services.server import ignored_settings
 from services.worker.market_host import MarketConfig
@@ -27,7 +28,7 @@ def test_a_policy_in_force_or_by_default_needs_no_warning() -> None:
 
 def test_the_warning_names_both_policies_and_the_command_that_changes_them() -> None:
     bench = Bench(policy.load("plain"))
-    bench.do(commands.SetPolicy(policy=policy.load("prop22"), operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=policy.load("prop22"), operator_id="olu")))
     (warning,) = warnings(bench, MarketConfig("test", policy.load("plain")), policy="plain")
     in_force = queries.policy(bench.market)
     for part in ("'plain'", repr(in_force.name), f"version {in_force.version}", "gig policy publish"):

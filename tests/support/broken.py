@@ -12,7 +12,7 @@ import asyncpg
 from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import SECOND
 from dispatcher.market import queries
@@ -20,6 +20,8 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
 from matching.solve.round import solve
@@ -90,14 +92,14 @@ class BrokenMarket:
                 profile=courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR),
                 position=place_at((40.75 + number / 1000, -73.98)).position,
             )
-            await self.do(commands.GoOnline(courier_id=f"c{number}", online=online))
+            await self.do(Command(GoOnlineRequest(courier_id=f"c{number}", online=online)))
 
     async def place(self, count: int = JOBS) -> None:
         for number in range(count):
             wanted = spec((40.75, -73.98 + number / 1000), (40.76, -73.97))
-            await self.do(commands.PlaceJob(job_id=f"j{number}", client_id=f"client-{number}", spec=wanted))
+            await self.do(Command(PlaceJobRequest(client_id=f"client-{number}", spec=wanted), item_id=f"j{number}"))
 
-    async def do(self, command: commands.Command) -> None:
+    async def do(self, command: Command) -> None:
         await self.host.served.submit(command, lambda _market: None)
 
     async def round(self) -> None:

@@ -15,8 +15,10 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from geo.travel.roads.model import RoadTimes
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.local.nats import LocalNats, TlsFiles
 from services.local.postgres import EmbeddedPostgres
 from services.routing.router import Router
@@ -148,6 +150,6 @@ async def until_accepting(host: MarketHost) -> None:
 
 async def place(host: MarketHost, job_id: str) -> None:
     """Place a job of the client ann."""
-    request = commands.Request("client", "ann", "PlaceJob", (job_id,), 1)
-    command = commands.PlaceJob(request=request, job_id=job_id, client_id="ann", spec=spec())
+    request = commands.Identity("client", "ann", "PlaceJob", (job_id,), 1)
+    command = Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=job_id, identity=request)
     await host.served.submit(command, lambda _market: None)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from typing import Any
+
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.core.times import SECOND
@@ -14,6 +18,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.operations_service_pb2 import InterveneRequest
 from matching.solve.round import solve
 
 START = 1_700_000_000 * SECOND
@@ -47,9 +54,29 @@ def stop(at: LatLng, **more: object) -> job_pb2.Stop:
 
 def call_by(
     caller_id: str, request_id: str, digest: int = 1, method: str = "JobService/PlaceJob", role: str = "client"
-) -> commands.Request:
+) -> commands.Identity:
     """Return the identity of a call, as the services compute it."""
-    return commands.Request(role, caller_id, method, (request_id,), digest)
+    return commands.Identity(role, caller_id, method, (request_id,), digest)
+
+
+def intervention(kind: str, item_id: str, **fields: Any) -> Command:
+    """Return an operator's command about a job or courier. ``fields``: of InterveneRequest, and of Command."""
+    besides = {name: fields.pop(name) for name in ("identity", "live", "past") if name in fields}
+    return Command(InterveneRequest(kind=f"INTERVENTION_KIND_{kind.upper()}", **fields), item_id, **besides)
+
+
+@dataclass(frozen=True)
+class Phone:
+    """What a server knows of the phone of the courier in question."""
+
+    position: commands.SeenAt | None = None
+    behind_us: int = 0
+
+    def seen(self, _courier_id: str) -> commands.SeenAt | None:
+        return self.position
+
+    def clock_offset_us(self, _courier_id: str) -> int:
+        return self.behind_us
 
 
 class Bench:
@@ -76,7 +103,7 @@ class Bench:
         bench.now = bench.market.time_us
         return bench
 
-    def do(self, command: commands.Command) -> list[events_pb.Event]:
+    def do(self, command: Command) -> list[events_pb.Event]:
         for events in self.market.preparations(command, self.now):
             self.take(events)
         return self.take(self.market.decide(command, self.now))
@@ -93,25 +120,29 @@ class Bench:
         return [] if opened is None else self.take(self.market.settle(opened, solve(opened.problem), self.now))
 
     def place(self, job_id: str = "job", client_id: str = "ann", **more: object) -> job_pb2.Job:
-        self.do(commands.PlaceJob(job_id=job_id, client_id=client_id, spec=spec(**more)))
+        self.do(Command(PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
         return self.job(job_id)
 
     def online(self, courier_id: str = "bo", at: LatLng = HERE, **profile: object) -> None:
         profile.setdefault("vehicle_type", types_pb2.VEHICLE_TYPE_CAR)
         online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(**profile), position=place_at(at).position)
-        self.do(commands.GoOnline(courier_id=courier_id, online=online))
+        self.do(Command(GoOnlineRequest(courier_id=courier_id, online=online)))
 
     def answer(self, offer_id: str, courier_id: str = "bo", accept: bool = True) -> list[events_pb.Event]:
         answer = courier_pb.ANSWER_ACCEPT if accept else courier_pb.ANSWER_DECLINE
         return self.do(
-            commands.AnswerOffer(courier_id=courier_id, answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=answer))
+            Command(
+                AnswerOfferRequest(
+                    courier_id=courier_id, answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=answer)
+                )
+            )
         )
 
     def progress(
         self, step: str, job_id: str = "job", courier_id: str = "bo", stop: int = 0, **more: object
     ) -> list[events_pb.Event]:
         progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", stop=stop, **more)
-        return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress))
+        return self.do(Command(ReportProgressRequest(courier_id=courier_id, progress=progress)))
 
     def assign(self, job_id: str = "job", courier_id: str = "bo") -> None:
         """Bring a courier online, place a job, and let the courier accept it."""

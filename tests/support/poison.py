@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetBlockRequest
 from tests.support.kit import Bench
 
 
@@ -24,10 +26,12 @@ def valid_day() -> Bench:
             bench.progress(step, holder, courier)
         bench.wait(400)
         bench.progress("COMPLETED", holder, courier)
-        rating = rating_pb.Rating(job_id=holder, rater=1, rater_id=f"client-{number}", stars=4)
-        bench.do(commands.RateJob(rating=rating))
-    bench.do(commands.SetBlock(client_id="client-1", courier_id="bo", blocked=True, operator_id="olu", reason="asked"))
-    bench.do(commands.OpenReview(operator_id="olu", subject_id="bo", statement="a complaint"))
+        rating = rating_pb.RateJobRequest(job_id=holder, rater=1, rater_id=f"client-{number}", stars=4)
+        bench.do(Command(rating))
+    bench.do(
+        Command(SetBlockRequest(client_id="client-1", courier_id="bo", blocked=True, operator_id="olu", reason="asked"))
+    )
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
     bench.place("held", "ann")
     bench.round()
     courier = bench.job("held").courier_id
@@ -36,5 +40,5 @@ def valid_day() -> Bench:
     bench.round()
     bench.place("waits", "fay")
     bench.place("cancelled", "gus")
-    bench.do(commands.CancelJob(job_id="cancelled", client_id="gus"))
+    bench.do(Command(CancelJobRequest(job_id="cancelled", client_id="gus")))
     return bench

@@ -31,6 +31,7 @@ from dispatcher.market.shared.job_checks import checked_again, held_job, job_of_
 from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.disclosure import seen_by_client
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.roads import lacked_router, lacks_route
@@ -40,6 +41,8 @@ from dispatcher.money.tariffs import Rates
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.courier_service_pb2 import AnswerChangeRequest
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from gig.v1.types_pb2 import Postings, Price
 
 # How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
@@ -55,24 +58,27 @@ BY_CLIENT = "the client changed the job"
 SLACK_KM, SLACK_MINUTES = 1, 2
 
 
-def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int, drafts: Drafts) -> str:
+@decides(QuoteChangeRequest)
+def quote_change(state: MarketState, request: QuoteChangeRequest, context: Context) -> str:
     """Price a change, and find out what prevents it. Nothing changes yet."""
-    job = _changeable_job(state, command.job_id, command.client_id)
+    now_us = context.now_us
+    job = _changeable_job(state, request.job_id, request.client_id)
+    seen = context.live.seen(job.courier_id)
     if job.change.state == ASKED:
         until = time_text(micros(job.change.expire_time), state.time_zone)
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
-    spec, seeds = requested(state, job, command, now_us)
-    shown = seen_by_client(state, job, command.seen)
-    with fields_of_request(job, spec, command):
+    spec, seeds = requested(state, job, request, now_us)
+    shown = seen_by_client(state, job, seen)
+    with fields_of_request(job, spec, request):
         check_edit(state, job, spec, now_us)
         edit = edit_job(state, job, spec, shown, now_us, seeds=seeds)
     changed, plan = edit.job, plan_after(state, edit.job, shown, now_us)
     keep_promise(state, edit, plan, now_us)
-    event = drafts.add()
+    event = context.add()
     event.change_quoted.client_id = job.client_id
     change = event.change_quoted.change
-    change.change_id, change.job_id, change.state = drafts.new_id("change", event), job.job_id, QUOTED
+    change.change_id, change.job_id, change.state = context.new_id("change", event), job.job_id, QUOTED
     change.policy_version, change.tariff_version = job.policy_version, job.tariff_version
     change.spec.CopyFrom(spec)
     change.stops.extend(changed.stops)
@@ -92,17 +98,20 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     return job.job_id
 
 
-def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, drafts: Drafts) -> str:
+@decides(ChangeJobRequest)
+def change_job(state: MarketState, request: ChangeJobRequest, context: Context) -> str:
     """Accept a quoted change for the client. It comes into force now, or the courier is asked first."""
-    job = _changeable_job(state, command.job_id, command.client_id)
-    change = _open_change(job, command.change_id, QUOTED, now_us)
-    edit, plan = _quoted_edit(state, job, command.seen, now_us)
+    now_us = context.now_us
+    job = _changeable_job(state, request.job_id, request.client_id)
+    seen = context.live.seen(job.courier_id)
+    change = _open_change(job, request.change_id, QUOTED, now_us)
+    edit, plan = _quoted_edit(state, job, seen, now_us)
     if found := _obstacles(state, edit, plan, now_us):
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
     if _fee_amount(state, edit, now_us) > change.cancellation_fee_minor_units:
         text = "the change now ends a courier's reservation late, which costs a fee: ask for a new price"
         raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
-    accepted = drafts.add().change_accepted
+    accepted = context.add().change_accepted
     accepted.client_id = job.client_id
     accepted.change.CopyFrom(change)
     if plan is not None and not edit.is_minor:
@@ -113,35 +122,37 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
         return job.job_id
     close_change(accepted.change, MADE)
     edit.job.change.CopyFrom(accepted.change)
-    event = draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts, _late_fee(state, edit, now_us))
+    event = draft_edit(state, edit, plan, seen, BY_CLIENT, context, _late_fee(state, edit, now_us))
     if wanted_us(job) != wanted_us(edit.job):  # only without a courier, who would have to agree
         if state.queue_moment(edit.job) > now_us:
             event.job.state = lifecycle.SCHEDULED
             event.job.ClearField("queue_time")
         else:
             # The longest wait counts from now, also for a job that was in the queue.
-            drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
+            context.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
     return job.job_id
 
 
-def answer_change(state: MarketState, command: commands.AnswerChange, now_us: int, drafts: Drafts) -> str:
+@decides(AnswerChangeRequest)
+def answer_change(state: MarketState, request: AnswerChangeRequest, context: Context) -> str:
     """Accept or decline a change for the courier. If it has become impossible, it is withdrawn instead."""
-    answer = command.answer
-    job = held_job(state, answer.job_id, command.courier_id)
-    _open_change(job, answer.change_id, ASKED, now_us)
+    answer = request.answer
+    job = held_job(state, answer.job_id, request.courier_id)
+    seen = context.live.seen(job.courier_id)
+    _open_change(job, answer.change_id, ASKED, context.now_us)
     if answer.answer == courier_pb.ANSWER_DECLINE:
-        _draft_outcome(job, DECLINED, answer.reason, drafts)
+        _draft_outcome(job, DECLINED, answer.reason, context)
         return job.job_id
     try:
-        edit, plan = _quoted_edit(state, job, command.seen, now_us)
+        edit, plan = _quoted_edit(state, job, seen, context.now_us)
     except WrongState as error:
-        _draft_outcome(job, WITHDRAWN, error.message, drafts)
+        _draft_outcome(job, WITHDRAWN, error.message, context)
         return job.job_id
-    if found := _obstacles(state, edit, plan, now_us):
-        _draft_outcome(job, WITHDRAWN, "; ".join(found), drafts)
+    if found := _obstacles(state, edit, plan, context.now_us):
+        _draft_outcome(job, WITHDRAWN, "; ".join(found), context)
     else:
-        edit.job.change.CopyFrom(_draft_outcome(job, MADE, "", drafts))
-        draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts)
+        edit.job.change.CopyFrom(_draft_outcome(job, MADE, "", context))
+        draft_edit(state, edit, plan, seen, BY_CLIENT, context)
     return job.job_id
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
@@ -28,35 +27,36 @@ from dispatcher.market.job_model.stops import (
 from dispatcher.market.state.market import MarketState
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
+from gig.v1.job_service_pb2 import QuoteChangeRequest
 
 # Where QuoteChangeRequest has the stops that are not in its list.
 _PARTS = {FIRST: "pickup", LAST: "dropoff"}
 
 
 def requested(
-    state: MarketState, job: job_pb.Job, command: commands.QuoteChange, now_us: int
+    state: MarketState, job: job_pb.Job, request: QuoteChangeRequest, now_us: int
 ) -> tuple[job_pb.JobSpec, list[int]]:
     """Return the spec that a client asks for, and ``StopRecord.code_seed`` for each of its ``stops``.
 
     Raises InvalidField if nothing changes, or if the job would have too many stops.
     """
     stops, seeds, listed_from = stops_of(job.spec), [record.code_seed for record in job.stops], _listed_from(job)
-    for number, sent in ((FIRST, command.pickup), (LAST, command.dropoff)):
-        if sent is not None:
-            stops[number] = merged(state, stops[number], sent, replace=command.replace)
+    for number, part in _PARTS.items():
+        if request.HasField(part):
+            stops[number] = merged(state, stops[number], getattr(request, part), replace=request.replace)
     if not stops[FIRST].HasField("after") and wanted_us(job) != micros(job.place_time):
         set_time(stops[FIRST].after, now_us)  # without its earliest pickup, the job is wanted now
-    if command.stops is not None:
-        if listed_from - 1 + len(command.stops) > MOST_STOPS:
+    if request.HasField("stops"):
+        if listed_from - 1 + len(request.stops.stops) > MOST_STOPS:
             why = f", because the courier has reached {plural(listed_from - 1, 'stop')}" if listed_from > 1 else ""
             text = f"must have at most {MOST_STOPS - listed_from + 1} stops{why}"
             raise InvalidField("stops.stops", text, "TOO_MANY_STOPS")
         known = _recognisable(job)
-        found = _recognised(state, known, command.stops)
+        found = _recognised(state, known, request.stops.stops)
         del stops[listed_from:LAST], seeds[listed_from - 1 :]
-        for index, listed in enumerate(command.stops):
+        for index, listed in enumerate(request.stops.stops):
             number, earlier = listed_from + index, found.get(index)
-            stop = listed if earlier is None else merged(state, known[earlier], listed, replace=command.replace)
+            stop = listed if earlier is None else merged(state, known[earlier], listed, replace=request.replace)
             stops.insert(number, stop)
             if earlier is not None and known[earlier].proof == job_pb.PROOF_KIND_CODE:
                 seed = job.stops[earlier - 1].code_seed or earlier
@@ -68,7 +68,7 @@ def requested(
     spec = with_stops(job.spec, stops)
     if spec == job.spec:
         text = "changes nothing: set another value, or set replace to remove what you leave out"
-        raise InvalidField(_first_part(command), text, "NO_CHANGE")
+        raise InvalidField(_first_part(request), text, "NO_CHANGE")
     return spec, seeds
 
 
@@ -85,8 +85,8 @@ def _listed_from(job: job_pb.Job) -> int:
     return max(stops_passed(job), 1)
 
 
-def _first_part(command: commands.QuoteChange) -> str:
-    return next((name for name in ("stops", "dropoff") if getattr(command, name) is not None), "pickup")
+def _first_part(request: QuoteChangeRequest) -> str:
+    return next((name for name in ("stops", "dropoff") if request.HasField(name)), "pickup")
 
 
 def merged(
@@ -142,12 +142,12 @@ def _recognised(state: MarketState, known: dict[int, job_pb.Stop], sent: Sequenc
 
 
 @contextmanager
-def fields_of_request(job: job_pb.Job, spec: job_pb.JobSpec, command: commands.QuoteChange) -> Iterator[None]:
+def fields_of_request(job: job_pb.Job, spec: job_pb.JobSpec, request: QuoteChangeRequest) -> Iterator[None]:
     """Name the fields of the client's request in errors, instead of those of ``spec``."""
     try:
         yield
     except InvalidField as error:
-        field = _first_part(command)
+        field = _first_part(request)
         for number in stop_numbers(spec):
             part = _PARTS.get(number, f"stops.stops[{number - _listed_from(job)}]")
             for name in (pb.Dropoff if number in _PARTS else job_pb.Stop).DESCRIPTOR.fields_by_name:

@@ -15,38 +15,42 @@ from dispatcher.market.shared.job_checks import check_at_most
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, SetDestinationRequest
 
 OFFLINE = courier_pb.COURIER_STATE_OFFLINE
 
 
-def go_online(state: MarketState, command: commands.GoOnline, now_us: int, drafts: Drafts) -> str:
+@decides(GoOnlineRequest)
+def go_online(state: MarketState, request: GoOnlineRequest, context: Context) -> str:
     """Begin a shift."""
-    online = command.online
-    state.account(command.courier_id).check_unrestricted()
-    admission = state.admissions.get(command.courier_id)
-    problems = list(admission_problems(state.policy, admission, now_us))
+    online = request.online
+    state.account(request.courier_id).check_unrestricted()
+    admission = state.admissions.get(request.courier_id)
+    problems = list(admission_problems(state.policy, admission, context.now_us))
     if problems:
         text = f"you cannot go online. {' '.join(problems)}"
-        raise WrongState("NOT_ADMITTED", text, courier_id=command.courier_id)
-    courier = state.couriers.get(command.courier_id)
+        raise WrongState("NOT_ADMITTED", text, courier_id=request.courier_id)
+    courier = state.couriers.get(request.courier_id)
     if courier is not None and courier.state != OFFLINE:
-        raise WrongState("ALREADY_ONLINE", "the courier is already online", courier_id=command.courier_id)
-    if online.HasField("shift_end") and micros(online.shift_end) <= now_us:
+        raise WrongState("ALREADY_ONLINE", "the courier is already online", courier_id=request.courier_id)
+    if online.HasField("shift_end") and micros(online.shift_end) <= context.now_us:
         raise InvalidField("online.shift_end", "must be in the future", "PAST_SHIFT_END")
     if online.HasField("shift_end"):
-        latest_us = now_us + LONGEST_SHIFT_US
+        latest_us = context.now_us + LONGEST_SHIFT_US
         check_at_most(state, "online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
     profile = copied(online.profile)
     if not profile.HasField("capacity"):
         profile.capacity.CopyFrom(_default_capacity(state, profile.vehicle_type))
     event = events_pb.CourierOnline(
-        courier_id=command.courier_id,
-        courier_number=state.courier_index.get(command.courier_id, len(state.columns.ids)),
+        courier_id=request.courier_id,
+        courier_number=state.courier_index.get(request.courier_id, len(state.columns.ids)),
         profile=profile,
         latitude_e7=to_e7(online.position.latitude),
         longitude_e7=to_e7(online.position.longitude),
@@ -56,8 +60,8 @@ def go_online(state: MarketState, command: commands.GoOnline, now_us: int, draft
     if online.HasField("destination"):
         event.destination.CopyFrom(online.destination)
     event.may_reorder = online.may_reorder
-    drafts.add(courier_online=event)
-    return command.courier_id
+    context.add(courier_online=event)
+    return request.courier_id
 
 
 def _default_capacity(state: MarketState, vehicle: types_pb.VehicleType) -> types_pb.Load:
@@ -68,69 +72,88 @@ def _default_capacity(state: MarketState, vehicle: types_pb.VehicleType) -> type
     raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
 
 
-def go_offline(state: MarketState, command: commands.GoOffline, now_us: int, drafts: Drafts) -> str:
-    """End a shift: now, or with the last job if the courier has picked one up."""
-    courier = working_courier(state, command.courier_id)
-    release_work(state, courier, "the courier went offline", command.fault, drafts)
-    close_shift(state, courier, command.reason, now_us, drafts)
-    return courier.courier_id
+@decides(GoOfflineRequest)
+def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) -> str:
+    """End a shift at the courier's wish."""
+    take_offline(state, request.courier_id, request.offline.reason, job_pb.FAULT_COURIER, context)
+    return request.courier_id
 
 
-def set_destination(state: MarketState, command: commands.SetDestination, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.EndSilentShift)
+def end_silent_shift(state: MarketState, request: commands.EndSilentShift, context: Context) -> str:
+    """End the shift of a silent courier, who is not at fault."""
+    take_offline(state, request.courier_id, "the phone was silent", job_pb.FAULT_NOBODY, context)
+    return request.courier_id
+
+
+def take_offline(state: MarketState, courier_id: str, reason: str, fault: job_pb.Fault, drafts: Drafts) -> None:
+    """End a shift: now, or with the last job if the courier has picked one up.
+
+    ``fault``: who is at fault if accepted jobs return to the queue.
+    """
+    courier = working_courier(state, courier_id)
+    release_work(state, courier, "the courier went offline", fault, drafts)
+    close_shift(state, courier, reason, drafts.now_us, drafts)
+
+
+@decides(SetDestinationRequest)
+def set_destination(state: MarketState, request: SetDestinationRequest, context: Context) -> str:
     """Set where the courier wants to go. New offers then contain only jobs that end nearer to it. Open offers stay."""
-    courier = _online_courier(state, command.courier_id)
-    drafts.add(
-        courier_destination_set=events_pb.CourierDestinationSet(
-            courier_id=courier.courier_id, destination=command.destination
-        )
+    courier = _online_courier(state, request.courier_id)
+    destination = request.destination if request.HasField("destination") else None
+    context.add(
+        courier_destination_set=events_pb.CourierDestinationSet(courier_id=courier.courier_id, destination=destination)
     )
     return courier.courier_id
 
 
-def record_clock_offset(state: MarketState, command: commands.RecordClockOffset, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.RecordClockOffset)
+def record_clock_offset(state: MarketState, request: commands.RecordClockOffset, context: Context) -> str:
     """Record the clock offset of the courier's device, for use after a restart of the server."""
-    courier = state.courier(command.courier_id)
-    drafts.add(
+    courier = state.courier(request.courier_id)
+    context.add(
         courier_clock_estimated=events_pb.CourierClockEstimated(
-            courier_id=courier.courier_id, offset=duration(command.offset_us)
+            courier_id=courier.courier_id, offset=duration(request.offset_us)
         )
     )
     return courier.courier_id
 
 
-def answer_offer(state: MarketState, command: commands.AnswerOffer, now_us: int, drafts: Drafts) -> str:
+@decides(AnswerOfferRequest)
+def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Context) -> str:
     """Accept or decline an open offer. An offer that the courier can no longer serve is withdrawn instead."""
-    answer = command.answer
+    answer = request.answer
     offer = state.offers.get(answer.offer_id) or state.reservation_offers.get(answer.offer_id)
     if offer is None:
-        raise why_closed(state, answer.offer_id, command.courier_id)
-    if offer.courier_id != command.courier_id:
+        raise why_closed(state, answer.offer_id, request.courier_id)
+    if offer.courier_id != request.courier_id:
         raise NotYours("NOT_YOUR_OFFER", "this offer was made to another courier", offer_id=answer.offer_id)
-    if now_us >= micros(offer.expire_time):
+    if context.now_us >= micros(offer.expire_time):
         raise WrongState("OFFER_TIMED_OUT", "the time to answer this offer is over", offer_id=answer.offer_id)
     if offer.offer_id in state.reservation_offers:
-        answer_ahead(state, offer, answer, now_us, drafts)
+        answer_ahead(state, offer, answer, context.now_us, context)
     elif answer.answer == courier_pb.ANSWER_ACCEPT:
-        _accept_if_possible(state, offer, command, now_us, drafts)
+        _accept_if_possible(state, offer, request, context)
     else:
-        drafts.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
+        context.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
     return offer.offer_id
 
 
 def _accept_if_possible(
-    state: MarketState, offer: offer_pb.Offer, command: commands.AnswerOffer, now_us: int, drafts: Drafts
+    state: MarketState, offer: offer_pb.Offer, request: AnswerOfferRequest, context: Context
 ) -> None:
     """Draft the acceptance. If the basis of the offer has changed, check it again, and withdraw it if it fails."""
     stops = []
     if basis_changed(state, state.couriers[offer.courier_id], offer.round_sequence, offer.policy_version):
-        plan = plan_of_offer(state, offer, state.position_delta(offer.courier_id, command.seen), now_us)
+        seen = context.live.seen(offer.courier_id)
+        plan = plan_of_offer(state, offer, state.position_delta(offer.courier_id, seen), context.now_us)
         if reason := why_withdrawn(state, offer, plan):
-            drafts.add(offer_answered=withdrawal(offer, reason))
+            context.add(offer_answered=withdrawal(offer, reason))
             return
         stops = plan.stops
-    accept(state, with_plan(offer, stops), command.answer.reason, now_us, drafts).plan.extend(stops)
+    accept(state, with_plan(offer, stops), request.answer.reason, context.now_us, context).plan.extend(stops)
     for other in other_offers(state, offer):
-        drafts.add(offer_answered=taken(other))
+        context.add(offer_answered=taken(other))
 
 
 def why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:

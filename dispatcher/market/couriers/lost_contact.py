@@ -13,8 +13,8 @@ from dispatcher.languages.reasons import sentence
 from dispatcher.market.couriers.shifts import end_shift, picked_up_jobs, release_work
 from dispatcher.market.job_model.lifecycle import SILENT, Step, next_state
 from dispatcher.market.job_model.stops import LAST, key_of
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.plans import left_us
 from dispatcher.money import ledger
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -71,49 +71,47 @@ def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
     )
 
 
-def record_lost_contact(state: MarketState, command: commands.RecordLostContact, now_us: int, drafts: Drafts) -> str:
+@decides(commands.RecordLostContact)
+def record_lost_contact(state: MarketState, request: commands.RecordLostContact, context: Context) -> str:
     """Record lost contact with a courier who has picked up a job. Do nothing for other couriers, or a second time."""
-    courier = state.courier(command.courier_id)
+    courier = state.courier(request.courier_id)
     job_ids = picked_up_jobs(state, courier)
     if job_ids and not courier.HasField("silent_since"):
-        drafts.add(
+        context.add(
             contact_lost=events_pb.ContactLost(
                 courier_id=courier.courier_id,
-                last_heard_time=timestamp(min(command.last_heard_us, now_us)),
+                last_heard_time=timestamp(min(request.last_heard_us, context.now_us)),
                 job_ids=job_ids,
             )
         )
     return courier.courier_id
 
 
-def record_regained_contact(
-    state: MarketState,
-    command: commands.RecordRegainedContact,
-    now_us: int,  # noqa: ARG001
-    drafts: Drafts,
-) -> str:
+@decides(commands.RecordRegainedContact)
+def record_regained_contact(state: MarketState, request: commands.RecordRegainedContact, context: Context) -> str:
     """Record regained contact with a courier. Do nothing if contact was not lost."""
-    courier = state.courier(command.courier_id)
+    courier = state.courier(request.courier_id)
     if courier.HasField("silent_since"):
-        drafts.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
+        context.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
     return courier.courier_id
 
 
-def end_lost_jobs(state: MarketState, command: commands.EndLostJobs, now_us: int, drafts: Drafts) -> str:
+@decides(commands.EndLostJobs)
+def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Context) -> str:
     """End the jobs whose time is up, with fault, fare and pay by the policy. The shift ends with the last job."""
-    courier = state.courier(command.courier_id)
+    courier = state.courier(request.courier_id)
     if not courier.HasField("silent_since"):
         return courier.courier_id
     lost = list(lost_jobs(state, courier.courier_id))
-    over = [one for one in lost if one.ends_us <= now_us]
+    over = [one for one in lost if one.ends_us <= context.now_us]
     paid = types_pb.Postings()
     for one in over:
-        event = drafts.add(job_failed=_job_failed(state, one, now_us))
-        event.job_failed.decision_id = drafts.new_id("lost contact", event)
+        event = context.add(job_failed=_job_failed(state, one, context.now_us))
+        event.job_failed.decision_id = context.new_id("lost contact", event)
         paid.legs.extend(event.job_failed.postings.legs)
     if over and len(over) == len(lost):
-        release_work(state, courier, sentence(SILENT), job_pb.FAULT_NOBODY, drafts)
-        end_shift(state, courier.courier_id, sentence(SILENT), paid, now_us, drafts)
+        release_work(state, courier, sentence(SILENT), job_pb.FAULT_NOBODY, context)
+        end_shift(state, courier.courier_id, sentence(SILENT), paid, context.now_us, context)
     return courier.courier_id
 
 

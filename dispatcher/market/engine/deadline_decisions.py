@@ -23,35 +23,34 @@ from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.state.set_aside import NOTHING, SetAside
+from dispatcher.market.state.rules import Context, decides
+from dispatcher.market.state.set_aside import SetAside
 from dispatcher.money import floors, ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 
 
-def check(
-    state: MarketState,
-    command: commands.CheckDue,
-    now_us: int,
-    drafts: Drafts,
-    moved: PositionDelta | None = None,
-    set_aside: SetAside = NOTHING,
-) -> str:
-    """Draft the events of each entry that is due and still applies.
-
-    ``moved``, ``set_aside``: live positions, and couriers who get no offers, for decisions about scheduled jobs.
-    """
-    if command.ends_waiting:
+@decides(commands.CheckDue)
+def check_due(state: MarketState, request: commands.CheckDue, context: Context) -> str:
+    """Decide what is due, without live positions."""
+    if request.ends_waiting:
         for job_id in state.queue:
-            _job_expires(state, job_id, now_us, drafts)
-        return ""
-    for _, kind, name in state.due_by(now_us, command.skip):
-        if kind is Due.RESERVATION:
-            step = ReservationStep(state, state.jobs[name], moved or PositionDelta.none(), set_aside, now_us, drafts)
-            step.decide()
-        else:
-            _DECIDE[kind](state, name, now_us, drafts)
+            _job_expires(state, job_id, context.now_us, context)
+    else:
+        decide_due(state, PositionDelta.none(), SetAside(deadlines=request.skip), context)
     return ""
+
+
+def decide_due(state: MarketState, moved: PositionDelta, set_aside: SetAside, drafts: Drafts) -> None:
+    """Draft the events of each entry that is due and still applies, unless it is set aside.
+
+    ``moved``: live positions, for decisions about scheduled jobs.
+    """
+    for _, kind, name in state.due_by(drafts.now_us, set_aside.deadlines):
+        if kind is Due.RESERVATION:
+            ReservationStep(state, state.jobs[name], moved, set_aside, drafts.now_us, drafts).decide()
+        else:
+            _DECIDE[kind](state, name, drafts.now_us, drafts)
 
 
 def _offer_times_out(state: MarketState, offer_id: str, _now_us: int, drafts: Drafts) -> None:

@@ -15,6 +15,7 @@ from typing import Protocol
 import numpy as np
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market.engine.market import Market
@@ -26,7 +27,6 @@ from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 from matching.solve.assignment import Assignment
 
 # Market seconds between checks of all couriers' positions and signs of life.
@@ -308,14 +308,16 @@ class Driver:
 
     def _regain_or_end(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
         if heard_us > micros(self._market.state.couriers[courier_id].silent_since):
-            return self._market.decide(commands.RecordRegainedContact(courier_id=courier_id), now_us)
-        return self._market.decide(commands.EndLostJobs(courier_id=courier_id), now_us)
+            return self._market.decide(Command(commands.RecordRegainedContact(courier_id=courier_id)), now_us)
+        return self._market.decide(Command(commands.EndLostJobs(courier_id=courier_id)), now_us)
 
     def _lose_contact(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
         courier = self._market.state.couriers[courier_id]
         if courier.state != WITH_JOB or courier.HasField("silent_since"):
             return []
-        return self._market.decide(commands.RecordLostContact(courier_id=courier_id, last_heard_us=heard_us), now_us)
+        return self._market.decide(
+            Command(commands.RecordLostContact(courier_id=courier_id, last_heard_us=heard_us)), now_us
+        )
 
     def _silence_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
         """Take couriers offline who have been silent for the policy's limit. Picked-up jobs continue."""
@@ -327,8 +329,7 @@ class Driver:
     def _end_shift(self, courier_id: str, now_us: int) -> list[events_pb.Event]:
         if self._market.state.couriers[courier_id].closing:
             return []
-        offline = commands.GoOffline(courier_id=courier_id, reason="the phone was silent", fault=job_pb.FAULT_NOBODY)
-        return self._market.decide(offline, now_us)
+        return self._market.decide(Command(commands.EndSilentShift(courier_id=courier_id)), now_us)
 
     def _silent_couriers(
         self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int
@@ -350,7 +351,7 @@ class Driver:
         if any(kind is Due.RESERVATION for _, kind, _ in self._market.due_by(now_us)):
             moved, set_aside = self._inputs(positions, now_us, set_aside)
             return self._market.check_due(moved, now_us, set_aside)
-        return self._market.decide(commands.CheckDue(skip=set_aside.deadlines), now_us)
+        return self._market.decide(Command(commands.CheckDue(skip=set_aside.deadlines)), now_us)
 
     def _tick_surge(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
         moved, set_aside = self._inputs(positions, now_us, NOTHING)
@@ -367,7 +368,7 @@ class Driver:
         zones = state.zones.queue_of(from_e7_array(latitude), from_e7_array(longitude))
         grace_ms = span(state.policy.queues.exit_grace) // 1000
         counted = self._presence.observe(numbers, zones, now_us // 1000, grace_ms)
-        return self._market.decide(commands.ObserveQueues(numbers=numbers, zones=counted), now_us)
+        return self._market.decide(Command(commands.ObserveQueues(numbers=numbers, zones=counted)), now_us)
 
     def _has_queues(self) -> bool:
         """Return whether there is a queue zone, or a queue left over from a removed zone."""

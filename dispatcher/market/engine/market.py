@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
+from importlib import import_module
+from pkgutil import iter_modules
 from typing import Any
 
-from dispatcher.core import commands
-from dispatcher.core.complete import complete
+from dispatcher.core.commands import Command, Identity, Kind
 from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import SECRET_BYTES, derived_id, keyed_hash, pack
 from dispatcher.core.messages import copied
@@ -15,35 +16,27 @@ from dispatcher.core.redaction import Erased
 from dispatcher.core.time_zones import rules_of
 from dispatcher.core.times import duration
 from dispatcher.languages import ENGLISH, Language
-from dispatcher.market.changes import decide as changes
 from dispatcher.market.couriers import decide as couriers
-from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
 from dispatcher.market.forecasts import advice
-from dispatcher.market.jobs import decide as jobs
-from dispatcher.market.jobs import progress, proofs, readiness, resumption
-from dispatcher.market.operations import assignments, corrections, handovers, policy_and_zones, steps
-from dispatcher.market.operations import decide as operations
-from dispatcher.market.payments import accounts, evidence, settlement, tips_and_expenses
-from dispatcher.market.people import admissions, devices, personal_data, profiles, tariffs
-from dispatcher.market.reservations import decide as reservations
-from dispatcher.market.reviews import contests, ratings
-from dispatcher.market.reviews import decide as reviews
+from dispatcher.market.jobs import resumption
+from dispatcher.market.operations import policy_and_zones, steps
+from dispatcher.market.payments import accounts, evidence, settlement
 from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
-from dispatcher.market.series import decide as series
-from dispatcher.market.shared import queue_rules
 from dispatcher.market.state.deadlines import DueEntry
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, PositionDelta
+from dispatcher.market.state.rules import RULES, Context
 from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.state.zone_queue import queue_place
 from dispatcher.market.travel.roads import check_roads
 from geo.travel.roads.model import Roads, RouteQuery
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -52,82 +45,20 @@ from matching.problem import Problem
 from matching.solve.assignment import Assignment
 
 Event = events_pb.Event
-Decider = Callable[[MarketState, Any, int, Drafts], str]
 
-_DECIDERS: dict[type[commands.Command], Decider] = complete(
-    {
-        commands.QuoteJob: jobs.quote,
-        commands.PlaceJob: jobs.place,
-        commands.AcceptQuote: jobs.accept_quote,
-        commands.CancelJob: jobs.cancel,
-        commands.CreateSeries: series.create,
-        commands.ChangeSeries: series.change,
-        commands.SkipSeriesDate: series.skip_date,
-        commands.EndSeries: series.end,
-        commands.QuoteChange: changes.quote_change,
-        commands.ChangeJob: changes.change_job,
-        commands.AnswerChange: changes.answer_change,
-        commands.RateJob: ratings.rate,
-        commands.ReportReady: readiness.report_ready,
-        commands.AddTip: tips_and_expenses.add_tip,
-        commands.ContestDecision: contests.contest,
-        commands.OpenReview: contests.open_by_operator,
-        commands.ClaimReview: reviews.claim,
-        commands.DecideReview: reviews.decide,
-        commands.PostponeErasure: personal_data.postpone_erasure,
-        commands.ErasePerson: personal_data.erase,
-        commands.CompleteErasure: personal_data.complete_erasure,
-        commands.RecordAccess: personal_data.record_access,
-        commands.SetProfile: profiles.set_profile,
-        commands.InvitePerson: devices.invite,
-        commands.RenewToken: devices.renew,
-        commands.SignOut: devices.sign_out,
-        commands.GoOnline: couriers.go_online,
-        commands.GoOffline: couriers.go_offline,
-        commands.AnswerOffer: couriers.answer_offer,
-        commands.ConfirmReservation: reservations.confirm,
-        commands.GiveBackReservation: reservations.give_back,
-        commands.ReportProgress: progress.report_progress,
-        commands.AddProof: proofs.add_proof,
-        commands.AddExpense: tips_and_expenses.add_expense,
-        commands.SetPolicy: policy_and_zones.set_policy,
-        commands.SetZones: policy_and_zones.set_zones,
-        commands.SetBlock: policy_and_zones.set_block,
-        commands.SetDestination: couriers.set_destination,
-        commands.RequestAdvice: advice.advise,
-        commands.RecordClockOffset: couriers.record_clock_offset,
-        commands.ObserveQueues: queue_rules.observe,
-        commands.RecordLostContact: lost_contact.record_lost_contact,
-        commands.RecordRegainedContact: lost_contact.record_regained_contact,
-        commands.EndLostJobs: lost_contact.end_lost_jobs,
-        commands.CancelJobByOperator: operations.cancel_job,
-        commands.SendNotice: operations.send_notice,
-        commands.AssignJob: assignments.assign_job,
-        commands.UnassignJob: assignments.unassign_job,
-        commands.ReassignJob: assignments.reassign_job,
-        commands.HandOverJob: handovers.hand_over_job,
-        commands.RetryMatching: assignments.retry_matching,
-        commands.ChangeStop: corrections.change_stop,
-        commands.CompleteJob: steps.complete_job,
-        commands.EndShift: assignments.end_shift_by_operator,
-        commands.AdjustPay: operations.adjust_pay,
-        commands.Refund: operations.refund,
-        commands.SettleAccount: accounts.settle_account,
-        commands.SettleMonth: accounts.settle_month,
-        commands.SetClientTariff: tariffs.set_client_tariff,
-        commands.AdmitCourier: admissions.admit_courier,
-        commands.SuspendAdmission: admissions.suspend_admission,
-        commands.SetClientLimits: operations.set_client_limits,
-        commands.PauseIntake: operations.pause_intake,
-        commands.ResumeIntake: operations.resume_intake,
-        commands.CheckDue: deadline_decisions.check,
-    },
-    commands.COMMANDS,
-    "deciders of commands",
+_FEATURES = (
+    *("changes", "couriers", "forecasts", "jobs", "operations", "payments"),
+    *("people", "reservations", "reviews", "series", "shared"),
 )
-_PREPARERS: dict[type[commands.Command], Callable[[MarketState, Any, int, Drafts], None]] = {
-    commands.ReportProgress: resumption.prepare_report,
-    commands.CompleteJob: steps.prepare_completion,
+# Importing the modules of the features registers their rules.
+for _feature in _FEATURES:
+    for _module in iter_modules(import_module(f"dispatcher.market.{_feature}").__path__):
+        import_module(f"dispatcher.market.{_feature}.{_module.name}")
+
+_PREPARERS: dict[Kind, Callable[[MarketState, Any, Context], None]] = {
+    courier_pb.ReportProgressRequest: resumption.prepare_report,
+    transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: steps.prepare_completion,
+    transparency_pb.INTERVENTION_KIND_RECORD_STEP: steps.prepare_completion,
 }
 
 
@@ -158,21 +89,24 @@ class Market:
         market.apply(events)
         return market
 
+    @staticmethod
+    def has_rule(kind: Kind) -> bool:
+        """Return whether a rule decides this class of requests, or this kind of intervention."""
+        return kind in RULES
+
     def opening(
         self, market_id: str, policy: policy_pb.Policy, now_us: int, zones_geojson: str = "", *, secret: bytes
     ) -> list[Event]:
         """Return the first events of a new market. ``secret``: key of its hashes, ids.SECRET_BYTES long."""
         surge.check_advice_ticks(self.state, policy)
-        drafts = Drafts(self.state, now_us)
-        drafts.add(market_opened=events_pb.MarketOpened(market_id=market_id, secret=secret))
-        policy_and_zones.set_policy(
-            self.state, commands.SetPolicy(policy=policy, operator_id="opening"), now_us, drafts
-        )
+        request = oversight_pb.SetPolicyRequest(policy=policy, operator_id="opening")
+        context = Context(self.state, now_us, Command(request))
+        context.add(market_opened=events_pb.MarketOpened(market_id=market_id, secret=secret))
+        policy_and_zones.set_policy(self.state, request, context)
         if zones_geojson:
-            policy_and_zones.set_zones(
-                self.state, commands.SetZones(geojson=zones_geojson, operator_id="opening"), now_us, drafts
-            )
-        return drafts.events
+            zones = oversight_pb.SetZonesRequest(geojson=zones_geojson, operator_id="opening")
+            policy_and_zones.set_zones(self.state, zones, context)
+        return context.events
 
     def resuming(self, now_us: int, *, secret: bytes, lost_events: int = 0) -> list[Event]:
         """Return the event of a market that is served again. It records the outage, for which no person is at fault.
@@ -220,16 +154,16 @@ class Market:
         """Return a key that depends on the market's secret and these strings alone, and reveals neither."""
         return keyed_hash(self.state.secret, pack(parts), SECRET_BYTES)
 
-    def subject(self, request: commands.Request | None) -> str | None:
-        """Return the subject of an earlier call with this request, or None. Raise RequestReused for new content."""
-        earlier = None if request is None else self.state.earlier_request(request)
+    def subject(self, identity: Identity | None) -> str | None:
+        """Return the subject of an earlier call with this identity, or None. Raise RequestReused for new content."""
+        earlier = None if identity is None else self.state.earlier_request(identity)
         return None if earlier is None else earlier.request.subject_id
 
-    def sequence_of(self, request: commands.Request) -> int:
-        """Return the sequence of the event that carries this request. Raise NotFound before the call is applied."""
-        earlier = self.state.earlier_request(request)
+    def sequence_of(self, identity: Identity) -> int:
+        """Return the sequence of the event that carries this identity. Raise NotFound before the call is applied."""
+        earlier = self.state.earlier_request(identity)
         if earlier is None:
-            raise NotFound("request", request.name[-1])
+            raise NotFound("request", identity.name[-1])
         return earlier.sequence
 
     def use_phones(self, phones: Phones) -> None:
@@ -246,40 +180,41 @@ class Market:
         """Count the time online that the phones' positions do not support. Call it every few seconds."""
         evidence.count_time_away(self.state, now_us)
 
-    def preparations(self, command: commands.Command, now_us: int) -> Iterator[list[Event]]:
+    def preparations(self, command: Command, now_us: int) -> Iterator[list[Event]]:
         """Yield the events that must precede the decision of a command. Apply each list before you take the next.
 
         Only a step of a job that the courier has lost to silence has any.
         """
-        prepare = _PREPARERS.get(type(command))
-        while prepare is not None and self.subject(command.request) is None:
-            drafts = Drafts(self.state, now_us)
-            prepare(self.state, command, now_us, drafts)
-            if not drafts.events:
+        prepare = _PREPARERS.get(command.kind)
+        while prepare is not None and self.subject(command.identity) is None:
+            context = Context(self.state, now_us, command)
+            prepare(self.state, command.request, context)
+            if not context.events:
                 return
-            yield drafts.events
+            yield context.events
 
-    def decide(self, command: commands.Command, now_us: int) -> list[Event]:
-        """Return the events of a command; none for a repeated request. Raise a DispatchError if it is refused."""
-        state, request = self.state, command.request
-        if request is not None and state.earlier_request(request) is not None:
+    def decide(self, command: Command, now_us: int) -> list[Event]:
+        """Return the events of a command; none for a repeated call. Raise a DispatchError if it is refused."""
+        state, identity = self.state, command.identity
+        if identity is not None and state.earlier_request(identity) is not None:
             return []
-        drafts = Drafts(state, now_us)
-        subject = _DECIDERS[type(command)](state, command, now_us, drafts)
-        settlement.settle(state, drafts, now_us)
-        accounts.book(state, drafts.events)
-        if request is not None:
-            drafts.attach_idempotency_key(request, subject)
-        return drafts.events
+        context = Context(state, now_us, command)
+        subject = RULES[command.kind](state, command.request, context)
+        settlement.settle(state, context, now_us)
+        accounts.book(state, context.events)
+        if identity is not None:
+            context.attach_idempotency_key(identity, subject)
+        return context.events
 
-    def refusal_after(self, command: commands.Command) -> Exception | None:
+    def refusal_after(self, command: Command) -> Exception | None:
         """Return the error for an applied command that has failed: an answer that withdrew the offer."""
-        if not isinstance(command, commands.AnswerOffer):
+        request = command.request
+        if not isinstance(request, courier_pb.AnswerOfferRequest):
             return None
-        closed = self.state.closed_offers.get(command.answer.offer_id)
+        closed = self.state.closed_offers.get(request.answer.offer_id)
         if closed is None or closed.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
             return None
-        return couriers.why_closed(self.state, command.answer.offer_id, command.courier_id)
+        return couriers.why_closed(self.state, request.answer.offer_id, request.courier_id)
 
     def apply(self, events: Iterable[Event]) -> None:
         """Change the state by events that follow the last one."""
@@ -319,9 +254,7 @@ class Market:
         Decisions about scheduled jobs need positions.
         """
         drafts = Drafts(self.state, now_us)
-        deadline_decisions.check(
-            self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside
-        )
+        deadline_decisions.decide_due(self.state, moved, set_aside, drafts)
         settlement.settle(self.state, drafts, now_us)
         accounts.book(self.state, drafts.events)
         return drafts.events

@@ -15,6 +15,7 @@ from dispatcher.market.state.demand import ELSEWHERE, MOVE, STAY, hour_number
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.speeds import paces, travel_of
 from geo.positions.cells import AREA_RESOLUTION, area_cell, cell_at, cell_name, cells_at, centre_of
 from geo.units import Ints, from_e7, from_e7_array
@@ -28,15 +29,17 @@ REACH_S, LEAST_GAIN_S = 20 * 60, 2 * 60
 FEWEST_KNOWN_JOBS, COURIER_STEP = 10, 5
 
 
-def advise(state: MarketState, command: commands.RequestAdvice, now_us: int, drafts: Drafts) -> str:
+@decides(commands.RequestAdvice)
+def advise(state: MarketState, request: commands.RequestAdvice, context: Context) -> str:
     """Draft advice, unless the courier has some or no cell within reach has enough jobs. Raise NotFound, WrongState."""
-    courier_id = command.courier_id
+    now_us = context.now_us
+    courier_id = request.courier_id
     if state.courier(courier_id).state not in WITHOUT_JOB:
         raise WrongState("COURIER_NOT_FREE", "ask for advice when you are online without a job", courier_id=courier_id)
     if courier_id in state.advice or state.travel is None or not (jobs := _jobs_per_hour(state, now_us)):
         return courier_id
     number, cells = state.courier_index[courier_id], list(jobs)
-    moved = PositionDelta(command.numbers, command.latitude_e7, command.longitude_e7)
+    moved = PositionDelta(request.numbers, request.latitude_e7, request.longitude_e7)
     latitude, longitude = state.columns.positions_with(moved)
     here = from_e7(int(latitude[number])), from_e7(int(longitude[number]))
     others = _other_couriers(state, number, latitude, longitude)
@@ -64,8 +67,8 @@ def advise(state: MarketState, command: commands.RequestAdvice, now_us: int, dra
             jobs_per_hour=round(jobs[cell], 1),
             fewer_couriers_than=(others[cell] // COURIER_STEP + 1) * COURIER_STEP,
         )
-        event = drafts.add(nudge_sent=events_pb.NudgeSent(nudge=nudge))
-        event.nudge_sent.nudge.nudge_id = drafts.new_id("nudge", event)
+        event = context.add(nudge_sent=events_pb.NudgeSent(nudge=nudge))
+        event.nudge_sent.nudge.nudge_id = context.new_id("nudge", event)
     return courier_id
 
 

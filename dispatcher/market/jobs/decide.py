@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.ids import PSEUDONYM
@@ -35,6 +34,7 @@ from dispatcher.market.shared.job_checks import check_job, checked_again, job_of
 from dispatcher.market.shared.reservations import OPEN, next_look_us
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.estimates import estimate_arrival
 from dispatcher.market.travel.stop_times import fill_estimates
 from dispatcher.market.travel.trips import check_length, check_price, fill_trip, served_part
@@ -47,42 +47,51 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
 
 _WHO = {job_pb.ACTOR_CLIENT: "the client", job_pb.ACTOR_OPERATOR: "an operator"}
 
 
-def quote(state: MarketState, command: commands.QuoteJob, now_us: int, drafts: Drafts) -> str:
+@decides(QuoteJobRequest)
+def quote(state: MarketState, request: QuoteJobRequest, context: Context) -> str:
     """Price a job without placing it."""
-    check_open_quotes(state, command.client_id)
-    event = drafts.add()
+    check_open_quotes(state, request.client_id)
+    event = context.add()
     job = event.job_quoted.job
-    _price(state, job, command, now_us)
-    estimate_arrival(state, job, now_us)
-    _name_decisions(job, event, drafts)
+    job.job_id, job.client_id = context.item_id, request.client_id
+    _price(state, job, request.spec, context.now_us)
+    _name_decisions(job, event, context)
     job.state = lifecycle.QUOTED
     # The quote expires with the first window that closes, after which no courier could keep it.
     closes_us = min(visit.before_us for visit in visits_of(job, state.job_rules.usual_service_us))
-    set_time(job.quote_expire_time, min(now_us + span(state.policy.jobs.quote_validity), closes_us))
+    set_time(job.quote_expire_time, min(context.now_us + span(state.policy.jobs.quote_validity), closes_us))
     return job.job_id
 
 
-def place(state: MarketState, command: commands.PlaceJob, now_us: int, drafts: Drafts) -> str:
-    """Price a job and place it at once."""
-    check_open_jobs(state, command.client_id, drafts)
+@decides(PlaceJobRequest)
+def place(state: MarketState, request: PlaceJobRequest, context: Context) -> str:
+    """Place a job at its price of now, or of an earlier quote."""
+    if request.HasField("spec"):
+        job = place_new(state, context.item_id, request.client_id, request.spec, context)
+    else:
+        job = _accept_quote(state, request, context)
+    if context.caller_id != request.client_id:
+        job.entered_by = context.caller_id
+    return job.job_id
+
+
+def place_new(state: MarketState, job_id: str, client_id: str, spec: job_pb.JobSpec, drafts: Drafts) -> job_pb.Job:
+    """Price a job and place it at once. Return it as its event holds it."""
+    check_open_jobs(state, client_id, drafts)
     # Filled in place: copying a whole job would be the slowest part of this call.
     event = drafts.add()
     job = event.job_placed.job
-    _price(state, job, command, now_us)
-    estimate_arrival(state, job, now_us)
+    job.job_id, job.client_id = job_id, client_id
+    _price(state, job, spec, drafts.now_us)
     _name_decisions(job, event, drafts)
-    job.number, job.entered_by = _next_number(state, drafts), command.entered_by
-    _place(state, job, now_us)
-    return job.job_id
-
-
-def _next_number(state: MarketState, drafts: Drafts) -> int:
-    """Return the number of a new job. One decision can place several."""
-    return max([state.last_job_number, *(event.job_placed.job.number for event in drafts.events)]) + 1
+    job.number = _next_number(state, drafts)
+    _place(state, job, drafts.now_us)
+    return job
 
 
 def _name_decisions(job: job_pb.Job, event: events_pb.Event, drafts: Drafts) -> None:
@@ -91,24 +100,25 @@ def _name_decisions(job: job_pb.Job, event: events_pb.Event, drafts: Drafts) -> 
         job.surge_decision_id = drafts.new_id("surge", event)
 
 
-def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int, drafts: Drafts) -> str:
+def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context) -> job_pb.Job:
     """Place a job at the price and with the promise that were quoted, if the market still accepts it."""
-    if command.quote_id not in state.jobs:
-        raise NotFound("job", command.quote_id, f"there is no quote {command.quote_id!r}")
-    quoted = job_of_client(state, command.quote_id, command.client_id)
+    now_us = context.now_us
+    if request.quote_id not in state.jobs:
+        raise NotFound("job", request.quote_id, f"there is no quote {request.quote_id!r}")
+    quoted = job_of_client(state, request.quote_id, request.client_id)
     next_state(quoted, Step.PLACE)
     if now_us >= micros(quoted.quote_expire_time):
         raise WrongState("QUOTE_EXPIRED", "this quote has expired: request a new one", quote_id=quoted.job_id)
     with checked_again(quote_id=quoted.job_id):
         check_job(state, quoted, now_us, is_quoted=True)
         check_length(state, quoted, trip_of(quoted, state.job_rules, max(now_us, wanted_us(quoted))))
-    check_open_jobs(state, command.client_id, drafts)
-    job = drafts.add().job_placed.job
+    check_open_jobs(state, request.client_id, context)
+    job = context.add().job_placed.job
     job.CopyFrom(quoted)
     fill_estimates(state, job, now_us)
-    job.number, job.entered_by = _next_number(state, drafts), command.entered_by
+    job.number = _next_number(state, context)
     _place(state, job, now_us)
-    return job.job_id
+    return job
 
 
 def place_again(state: MarketState, expired: job_pb.Job, delay_us: int, now_us: int, drafts: Drafts) -> None:
@@ -139,6 +149,11 @@ def place_again(state: MarketState, expired: job_pb.Job, delay_us: int, now_us: 
         raise WrongState(error.reason, text, job_id=job.job_id) from error
 
 
+def _next_number(state: MarketState, drafts: Drafts) -> int:
+    """Return the number of a new job. One decision can place several."""
+    return max([state.last_job_number, *(event.job_placed.job.number for event in drafts.events)]) + 1
+
+
 def _place(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     set_time(job.place_time, now_us)
     promised = promised_us(job, state.job_rules)
@@ -152,16 +167,18 @@ def _place(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         set_time(job.reservation.next_time, look_us)
 
 
-def cancel(state: MarketState, command: commands.CancelJob, now_us: int, drafts: Drafts) -> str:
+@decides(CancelJobRequest)
+def cancel(state: MarketState, request: CancelJobRequest, context: Context) -> str:
     """Cancel a job for its client, with the fault and the fee that follow from the policy."""
-    job = job_of_client(state, command.job_id, command.client_id)
+    now_us = context.now_us
+    job = job_of_client(state, request.job_id, request.client_id)
     next_state(job, Step.CANCEL)
     policy = state.policy_of(job)
     finding = cancellation.client_cancels(job, _expected_at_pickup(state, job), policy.jobs, now_us)
     finding = within_free_cancellations(state, job, finding, now_us)
     if is_late(state, job, now_us):
         finding = cancellation.RESERVED
-    draft_cancellation(state, job, job_pb.ACTOR_CLIENT, command.reason, finding, now_us, drafts)
+    draft_cancellation(state, job, job_pb.ACTOR_CLIENT, request.reason, finding, now_us, context)
     return job.job_id
 
 
@@ -243,10 +260,9 @@ def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
     return None if stop is None else micros(stop.expected_time)
 
 
-def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | commands.PlaceJob, now_us: int) -> None:
+def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:
     """Fill in trip, fare and pay of a new job. Raise InvalidField if zones, tariffs or the schedule forbid it."""
-    policy, spec = state.policy, command.spec
-    job.job_id, job.client_id = command.job_id, command.client_id
+    policy = state.policy
     job.spec.CopyFrom(spec)
     check_job(state, job, now_us)
     fill_trip(state, job, max(now_us, wanted_us(job)))
@@ -260,6 +276,7 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     if state.plugins.pricing is not None:
         reprice(job, state.plugins.pricing, _pricing_problem(state, job, surge.percent, now_us))
     fill_estimates(state, job, now_us)
+    estimate_arrival(state, job, now_us)
 
 
 def _pricing_problem(state: MarketState, job: job_pb.Job, surge_percent: int, now_us: int) -> PricingProblem:

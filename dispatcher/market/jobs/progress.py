@@ -33,6 +33,7 @@ from dispatcher.market.shared.job_checks import check_stop_number, held_job
 from dispatcher.market.shared.plausibility import facts, flag_progress
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import Waiting, add_waiting, waiting
@@ -43,35 +44,38 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.types_pb2 import Reason
 
 ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
 FAILED = courier_pb.PROGRESS_STEP_FAILED
 
 
-def report_progress(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> str:
+@decides(ReportProgressRequest)
+def report_progress(state: MarketState, request: ReportProgressRequest, context: Context) -> str:
     """Advance a job by the step that the courier reports, at the time at which it happened."""
-    progress = command.progress
-    job = held_job(state, progress.job_id, command.courier_id)
+    now_us = context.now_us
+    progress, seen = request.progress, context.live.seen(request.courier_id)
+    job = held_job(state, progress.job_id, request.courier_id)
     check_stop_number(job, progress.stop, "progress.stop")
     if progress.nobody_there and progress.step != FAILED:
         raise InvalidField("progress.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
     if progress.nobody_there and is_open(job, FIRST):
         text = "report the pickup first, or NO_SHOW if nobody is at the pickup"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
-    when = occurrence_of_step(state, job, command, now_us)
+    when = occurrence_of_step(state, job, progress, context)
     at_us = now_us if when is None else micros(when.time)
-    implausible = facts(state, job, command, at_us)
-    draft_step(state, job, progress, at_us, drafts)
+    implausible = facts(state, job, progress, seen, at_us)
+    draft_step(state, job, progress, at_us, context)
     _check_proofs(state, job, progress)
-    courier = state.courier(command.courier_id)
-    ends_shift = draft_consequences(state, command.seen, at_us, now_us, drafts)
+    courier = state.courier(request.courier_id)
+    ends_shift = draft_consequences(state, seen, at_us, now_us, context)
     if not ends_shift and courier.HasField("silent_since"):
-        drafts.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
+        context.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
     if implausible:
-        flag_progress(state, command, implausible, now_us, drafts)
+        flag_progress(state, request, implausible, now_us, context)
     if when is not None:
-        for event in drafts.events:
+        for event in context.events:
             if (body := event.WhichOneof("body")) in STEPS:
                 getattr(event, body).occurred.CopyFrom(when)
     return job.job_id
@@ -320,18 +324,18 @@ def _check_stops_proved(job: job_pb.Job) -> None:
 
 
 def occurrence_of_step(
-    state: MarketState, job: job_pb.Job, command: commands.ReportProgress, now_us: int
+    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, context: Context
 ) -> events_pb.Occurred | None:
     """Return when a step of a job happened, or None if the device did not report a time.
 
     The reported time is corrected by the offset of the device's clock. Then it is raised to the earliest time that the
     policy, the previous steps and the courier's positions allow. It is never later than the report.
     """
-    progress = command.progress
     if not progress.HasField("occurred_time"):
         return None
-    found = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(command.clock_offset_us))
-    at_us = micros(progress.occurred_time) + command.clock_offset_us
+    now_us, offset_us = context.now_us, context.live.clock_offset_us(job.courier_id)
+    found = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(offset_us))
+    at_us = micros(progress.occurred_time) + offset_us
     for bound, least_us in (
         (events_pb.OCCURRED_BOUND_POLICY, now_us - LATE_REPORT_US),
         (events_pb.OCCURRED_BOUND_ORDER, previous_step_us(job)),

@@ -10,8 +10,8 @@ from dispatcher.core.times import timestamp
 from dispatcher.market.job_model.lifecycle import HELD, UNASSIGNED
 from dispatcher.market.job_model.stops import FIRST, LAST, is_open, proof_of, stop_text
 from dispatcher.market.shared.job_checks import check_stop_number, job_aboard
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
@@ -54,16 +54,17 @@ def _check_code(state: MarketState, job: job_pb.Job, number: int, given: str) ->
 MAX_PROOFS = 5
 
 
-def add_proof(state: MarketState, command: commands.AddProof, now_us: int, drafts: Drafts) -> str:
+@decides(commands.AddProof)
+def add_proof(state: MarketState, request: commands.AddProof, context: Context) -> str:
     """Add a file to a job that the courier has picked up. A file that the job already has changes nothing."""
-    job, proof = job_aboard(state, command.job_id, command.courier_id, "a proof"), command.proof
+    job, proof = job_aboard(state, request.job_id, request.courier_id, "a proof"), request.proof
     check_stop_number(job, proof.stop, "stop")
     if any((known.kind, known.sha256, known.stop) == (proof.kind, proof.sha256, proof.stop) for known in job.proofs):
         return job.job_id
     if sum(known.stop == proof.stop for known in job.proofs) >= MAX_PROOFS:
         raise WrongState("PROOFS_FULL", f"a stop can have at most {MAX_PROOFS} files", job_id=job.job_id)
-    event = drafts.add(proof_added=events_pb.ProofAdded(job_id=job.job_id, courier_id=command.courier_id, proof=proof))
-    event.proof_added.proof.add_time.CopyFrom(timestamp(now_us))
+    event = context.add(proof_added=events_pb.ProofAdded(job_id=job.job_id, courier_id=request.courier_id, proof=proof))
+    event.proof_added.proof.add_time.CopyFrom(timestamp(context.now_us))
     return job.job_id
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import copied
@@ -19,14 +18,15 @@ from dispatcher.market.job_model.stops import (
     ready_us,
     wanted_us,
 )
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money.prices import WAITING
 from dispatcher.money.tariffs import tariff_for
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_service_pb2 import ReportReadyRequest
 
 # A report moves the pickup by at most this much. More is a change of the job, with its price and the courier's answer.
 MOST_MOVED_US = 3600 * SECOND
@@ -34,18 +34,20 @@ MOST_MOVED_US = 3600 * SECOND
 ESTIMATE_HOLDS_US = 1800 * SECOND
 
 
-def report_ready(state: MarketState, command: commands.ReportReady, now_us: int, drafts: Drafts) -> str:
+@decides(ReportReadyRequest)
+def report_ready(state: MarketState, request: ReportReadyRequest, context: Context) -> str:
     """Record that the goods are ready, or when they will be. Prices, promise and courier stay as they are."""
-    job = state.job(command.job_id)
-    owner = {"client": job.client_id, "vendor": job.spec.vendor_id, "operator": command.reporter_id}.get(command.role)
-    if command.reporter_id != owner:
-        raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another {command.role}", job_id=job.job_id)
+    now_us = context.now_us
+    job = state.job(request.job_id)
+    owner = {"client": job.client_id, "vendor": job.spec.vendor_id, "operator": request.reporter_id}.get(context.role)
+    if request.reporter_id != owner:
+        raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another {context.role}", job_id=job.job_id)
     if job.spec.kind != types_pb.JOB_KIND_DELIVERY:
         raise WrongState("JOB_KIND", "only deliveries have a ready time: use QuoteChange for a ride", job_id=job.job_id)
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or not is_open(job, FIRST):
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time cannot change now"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
-    at_us = now_us if command.ready_us is None else max(command.ready_us, micros(job.place_time))
+    at_us = max(micros(request.ready_time), micros(job.place_time)) if request.HasField("ready_time") else now_us
     earliest_us = wanted_us(job) - MOST_MOVED_US
     # Repeated reports must not keep a courier waiting without end.
     since_us = micros(job.assign_time) if job.state in lifecycle.HELD else now_us
@@ -55,8 +57,8 @@ def report_ready(state: MarketState, command: commands.ReportReady, now_us: int,
         side, bound_us = ("before", earliest_us) if at_us < earliest_us else ("after", latest_us)
         text = f"must not be {side} {moment_text(bound_us, state.time_zone)}: move the pickup further with QuoteChange"
         raise InvalidField("ready_time", text, "READY_TIME")
-    reported = drafts.add().ready_reported
-    reported.job_id, reported.reporter_id, reported.role = job.job_id, command.reporter_id, command.role
+    reported = context.add().ready_reported
+    reported.job_id, reported.reporter_id, reported.role = job.job_id, request.reporter_id, context.role
     reported.is_ready = at_us <= now_us
     set_time(reported.ready_time, at_us)
     if job.state in lifecycle.HELD:

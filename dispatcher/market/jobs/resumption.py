@@ -20,41 +20,54 @@ from dispatcher.market.shared.plausibility import flag_progress
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
 
 # Reports that do not claim the job.
 GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW)
 
 
-def prepare_report(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> None:
-    """Draft the next step towards a report about an interrupted job, or nothing if no step is left.
+def prepare_report(state: MarketState, request: ReportProgressRequest, context: Context) -> None:
+    """Draft the next step towards a report about an interrupted job, or nothing if no step is left."""
+    kept = state.interrupted.get((request.progress.job_id, request.courier_id))
+    if kept is not None and request.progress.step not in GIVING_UP:
+        return_job(state, kept, request, context.live.seen(request.courier_id), context)
+
+
+def return_job(
+    state: MarketState,
+    kept: snapshot_pb.InterruptedJob,
+    request: ReportProgressRequest,
+    seen: commands.SeenAt | None,
+    context: Context,
+) -> None:
+    """Draft the next step that returns an interrupted job to its courier, who was last ``seen`` there.
 
     The steps continue the shift and accept the job again. If the job cannot return, the only step asks for a review.
     """
-    kept = state.interrupted.get((command.progress.job_id, command.courier_id))
-    if kept is None or command.progress.step in GIVING_UP:
-        return
+    now_us = context.now_us
     job, courier = state.jobs.get(kept.job_id), state.couriers[kept.courier_id]
     if job is None or not can_return(state, job, kept, now_us):
-        _ask_for_review(state, command, kept, now_us, drafts)
+        _ask_for_review(state, request, kept, now_us, context)
     elif courier.state == courier_pb.COURIER_STATE_OFFLINE:
-        _continue_shift(state, courier, job, kept, command.seen, drafts)
+        _continue_shift(state, courier, job, kept, seen, context)
     elif job.state == lifecycle.EXPIRED:
-        drafts.add(job_queued=requeued(job))
+        context.add(job_queued=requeued(job))
     else:
-        plan = plan_with(state, courier, job.job_id, state.position_delta(kept.courier_id, command.seen), now_us)
+        plan = plan_with(state, courier, job.job_id, state.position_delta(kept.courier_id, seen), now_us)
         if plan.overload:
-            _ask_for_review(state, command, kept, now_us, drafts)
+            _ask_for_review(state, request, kept, now_us, context)
         else:
-            _give_back(state, job, kept, plan.stops, now_us, drafts)
-            _repeat_arrival(kept, command.progress, drafts)
+            _give_back(state, job, kept, plan.stops, now_us, context)
+            _repeat_arrival(kept, request.progress, context)
             if key_of(plan.stops[0]) == (job.job_id, FIRST):
-                _imply_pickup(state, job, kept, command, now_us, drafts)
+                _imply_pickup(state, job, kept, request.progress, context)
 
 
 def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
@@ -133,29 +146,27 @@ def _imply_pickup(
     state: MarketState,
     job: job_pb.Job,
     kept: snapshot_pb.InterruptedJob,
-    command: commands.ReportProgress,
-    now_us: int,
-    drafts: Drafts,
+    progress: courier_pb.Progress,
+    context: Context,
 ) -> None:
     """Draft the pickup if the report is about a later stop, because its own report was lost with the signal.
 
     Its time is estimated, and no waiting is priced. A pickup that needs a code must be reported.
     """
-    progress = command.progress
     if reported_stop(progress.step, progress.stop) == FIRST or proof_of(job.spec, FIRST):
         return
     check_stop_number(job, progress.stop, "progress.stop")
-    when = occurrence_of_step(state, job, command, now_us)
-    at_us = now_us if when is None else micros(when.time)
+    when = occurrence_of_step(state, job, progress, context)
+    at_us = context.now_us if when is None else micros(when.time)
     earliest_us = max(micros(kept.assign_time), micros(kept.arrive_time))
     occurred = events_pb.Occurred(time=timestamp(max(at_us - span(job.trip_duration), earliest_us)))
-    drafts.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=kept.courier_id, occurred=occurred))
+    context.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=kept.courier_id, occurred=occurred))
 
 
 def _ask_for_review(
-    state: MarketState, command: commands.ReportProgress, kept: snapshot_pb.InterruptedJob, now_us: int, drafts: Drafts
+    state: MarketState, request: ReportProgressRequest, kept: snapshot_pb.InterruptedJob, now_us: int, drafts: Drafts
 ) -> None:
     """Flag the report, once for each kind of step."""
-    if command.progress.step not in kept.flagged_steps:
+    if request.progress.step not in kept.flagged_steps:
         fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB, accepted_pay=kept.pay.total)
-        flag_progress(state, command, [fact], now_us, drafts)
+        flag_progress(state, request, [fact], now_us, drafts)

@@ -8,7 +8,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, InvalidField, WrongState
 from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
-from dispatcher.core.times import micros, set_span
+from dispatcher.core.times import micros, set_span, span
 from dispatcher.languages.reasons import sentence
 from dispatcher.market.couriers.decide import working_courier
 from dispatcher.market.couriers.shifts import close_shift, release_work
@@ -20,11 +20,12 @@ from dispatcher.market.operations.decide import about_job, record_for_asked
 from dispatcher.market.reservations.steps import reserve_by_hand, take_reservation
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import CAPACITY, Plan, PlanProblem, most_jobs, plan_with
-from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, OPERATOR_DECIDED, record
+from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, OPERATOR_DECIDED, record, required
 from dispatcher.market.shared.job_checks import ended_job
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.plans import left_us, route_metres
 from dispatcher.money.prices import remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -33,102 +34,108 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
 
 AGREED = pb.ASSIGNMENT_MODE_AGREED
 
 
-def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_ASSIGN_JOB)
+def assign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Offer a waiting or scheduled job to a courier, or record that the courier has agreed to do it."""
-    job, chosen = state.job(command.job_id), command.assignment
+    job, chosen = state.job(context.item_id), required(request, "assignment")
     if job.state == lifecycle.SCHEDULED:
         if is_reserved(job) and job.reservation.courier_id != chosen.courier_id:
             text = f"another courier has reserved job {job.job_id!r}: reassign it to take it from them"
             raise WrongState("JOB_STATE", text, job_id=job.job_id)
         _check_evidence(chosen)
-        reserve_by_hand(state, job, command, now_us, drafts)
+        reserve_by_hand(state, job, request, context)
         return job.job_id
     open_ = open_offers(state, job.offer_id)
     if job.state != lifecycle.OFFERED:
         next_state(job, Step.OFFER)
     elif chosen.mode != AGREED and any(offer.courier_id == chosen.courier_id for offer in open_):
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=job.job_id)
-    plan = checked_plan(state, job, chosen, now_us)
-    decision_id = record_assignment(drafts, command, plan, client_id=job.client_id)
-    record_for_asked(state, drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, job, chosen.courier_id)
+    plan = checked_plan(state, job, chosen, context)
+    decision_id = record_assignment(context, request, plan, client_id=job.client_id)
+    record_for_asked(state, context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, job, chosen.courier_id)
     for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
         if offer_id:
-            drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
-    draft_offer(state, job, chosen, plan, decision_id, now_us, drafts)
+            context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
+    draft_offer(state, job, chosen, plan, decision_id, context)
     return job.job_id
 
 
-def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(pb.INTERVENTION_KIND_UNASSIGN_JOB)
+def unassign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Return a job to the queue. An open offer is withdrawn. A reserved job stays scheduled."""
-    job = state.job(command.job_id)
+    job = state.job(context.item_id)
     if job.reservation.courier_id:
-        take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, drafts)
+        take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
         return job.job_id
     if job.state != lifecycle.OFFERED:
         _check_releasable(job)
-    record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, **about_job(job))
-    record_for_asked(state, drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job, job.courier_id)
+    record(context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, **about_job(job))
+    record_for_asked(state, context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, job, job.courier_id)
     if job.state == lifecycle.OFFERED:
         for offer in open_offers(state, job.offer_id):
-            drafts.add(offer_answered=withdrawal(offer, OPERATOR_DECIDED))
+            context.add(offer_answered=withdrawal(offer, OPERATOR_DECIDED))
     else:
-        _release(job, drafts)
+        _release(job, context)
     return job.job_id
 
 
-def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_REASSIGN_JOB)
+def reassign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Take a job from its courier, and offer or give it to another one."""
-    job, chosen = state.job(command.job_id), command.assignment
+    job, chosen = state.job(context.item_id), required(request, "assignment")
     if is_reserved(job):
         _check_evidence(chosen)
-        reserve_by_hand(state, job, command, now_us, drafts)
+        reserve_by_hand(state, job, request, context)
         return job.job_id
     _check_releasable(job)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
-    plan = checked_plan(state, job, chosen, now_us)
-    record(drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, **about_job(job))
-    _release(job, drafts)
+    plan = checked_plan(state, job, chosen, context)
+    record(context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, **about_job(job))
+    _release(job, context)
     # Draft a separate record, so that neither courier learns the other's id.
-    decision_id = record_assignment(drafts, command, plan)
+    decision_id = record_assignment(context, request, plan)
     offer_id = state.courier(chosen.courier_id).offer_id
     if offer_id:
-        drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
+        context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     released = copied(job)
     remove_detour(released)
-    draft_offer(state, released, chosen, plan, decision_id, now_us, drafts)
+    draft_offer(state, released, chosen, plan, decision_id, context)
     return job.job_id
 
 
-def retry_matching(state: MarketState, command: commands.RetryMatching, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_RETRY_MATCHING, pb.INTERVENTION_KIND_REQUEUE_JOB)
+def retry_matching(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Let the next rounds consider all couriers for a job that waits, or that has expired while waiting."""
-    job = ended_job(state, command.job_id, command.past)
+    job = ended_job(state, context.item_id, context.past)
     if job.state == lifecycle.EXPIRED and job.HasField("place_time"):
-        record(drafts, pb.INTERVENTION_KIND_REQUEUE_JOB, command, job_ids=[job.job_id], client_id=job.client_id)
-        place_again(state, job, command.delay_us, now_us, drafts)
+        record(context, pb.INTERVENTION_KIND_REQUEUE_JOB, request, job_ids=[job.job_id], client_id=job.client_id)
+        place_again(state, job, span(request.delay), context.now_us, context)
         return job.job_id
     next_state(job, Step.OFFER)
-    if command.delay_us:
+    if span(request.delay):
         raise InvalidField("delay", "is only for a job that has expired: leave it out")
-    record(drafts, pb.INTERVENTION_KIND_RETRY_MATCHING, command, job_ids=[job.job_id], client_id=job.client_id)
-    drafts.add(matching_retried=events_pb.MatchingRetried(job_id=job.job_id))
+    record(context, pb.INTERVENTION_KIND_RETRY_MATCHING, request, job_ids=[job.job_id], client_id=job.client_id)
+    context.add(matching_retried=events_pb.MatchingRetried(job_id=job.job_id))
     return job.job_id
 
 
-def end_shift_by_operator(state: MarketState, command: commands.EndShift, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_END_SHIFT)
+def end_shift_by_operator(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """End a shift: now, or with the last job if the courier has picked one up. The courier is not at fault."""
-    courier = working_courier(state, command.courier_id)
-    record(drafts, pb.INTERVENTION_KIND_END_SHIFT, command, courier_id=courier.courier_id)
+    courier = working_courier(state, context.item_id)
+    record(context, pb.INTERVENTION_KIND_END_SHIFT, request, courier_id=courier.courier_id)
     for job_id in courier.job_ids:
         job = state.jobs[job_id]
         if job.state != lifecycle.PICKED_UP:
-            record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job_ids=[job.job_id], client_id=job.client_id)
-    release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, drafts, OPERATOR_DECIDED)
-    close_shift(state, courier, BY_OPERATOR, now_us, drafts)
+            record(context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, job_ids=[job.job_id], client_id=job.client_id)
+    release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, context, OPERATOR_DECIDED)
+    close_shift(state, courier, BY_OPERATOR, context.now_us, context)
     return courier.courier_id
 
 
@@ -144,11 +151,12 @@ def _check_releasable(job: job_pb.Job) -> None:
         raise WrongState(error.reason, text, **error.metadata) from error
 
 
-def checked_plan(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Plan:
+def checked_plan(state: MarketState, job: job_pb.Job, chosen: Assignment, context: Context) -> Plan:
     """Return the courier's plan with the job. Raise a DispatchError if the courier cannot or should not get it."""
     _check_evidence(chosen)
-    plan = _plan_by_hand(state, job, chosen, now_us)
-    broken = [violation for violation in plan.broken if violation.constraint not in chosen.accepted - CAPACITY]
+    plan = _plan_by_hand(state, job, chosen, context.live.seen(chosen.courier_id), context.now_us)
+    accepted = set(chosen.accepted_violations) - CAPACITY
+    broken = [violation for violation in plan.broken if violation.constraint not in accepted]
     if broken:
         names = dict.fromkeys(violation.constraint for violation in broken)
         listed, sentences = ", ".join(names), "; ".join(sentence(one.why_with_job) for one in broken)
@@ -158,13 +166,15 @@ def checked_plan(state: MarketState, job: job_pb.Job, chosen: commands.Assignmen
     return plan
 
 
-def _plan_by_hand(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Plan:
+def _plan_by_hand(
+    state: MarketState, job: job_pb.Job, chosen: Assignment, seen: commands.SeenAt | None, now_us: int
+) -> Plan:
     """Return the courier's best plan with the job, with all its violations. Raise a DispatchError if there is none."""
     courier = working_courier(state, chosen.courier_id)
     _check_free(state, job, courier, chosen)
     state = copy(state)
     state.exclusions = {}  # the wait after an earlier offer holds only for rounds
-    return plan_with(state, courier, job.job_id, state.position_delta(chosen.courier_id, chosen.seen), now_us)
+    return plan_with(state, courier, job.job_id, state.position_delta(chosen.courier_id, seen), now_us)
 
 
 def candidate(
@@ -177,9 +187,9 @@ def candidate(
     job, found = state.job(job_id), lists_pb.Candidate(courier_id=courier_id)
     if job.state not in (lifecycle.QUEUED, lifecycle.OFFERED):
         next_state(job, Step.RELEASE)
-    chosen = commands.Assignment(courier_id=courier_id, mode=AGREED, evidence="", accepted=frozenset(), seen=seen)
+    chosen = Assignment(courier_id=courier_id, mode=AGREED)
     try:
-        plan = _plan_by_hand(state, job, chosen, now_us)
+        plan = _plan_by_hand(state, job, chosen, seen, now_us)
     except DispatchError as error:
         found.error_reason = error.reason
         return found
@@ -195,13 +205,13 @@ def candidate(
     return found
 
 
-def _check_evidence(chosen: commands.Assignment) -> None:
+def _check_evidence(chosen: Assignment) -> None:
     if chosen.mode == AGREED and not chosen.evidence.strip():
         text = "is required if the courier has agreed: write how you know"
         raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
 
 
-def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: commands.Assignment) -> None:
+def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: Assignment) -> None:
     """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
     courier_id, most = courier.courier_id, most_jobs(state)
     if len(courier.job_ids) >= most:
@@ -218,18 +228,18 @@ def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier
 
 
 def record_assignment(
-    drafts: Drafts,
-    command: commands.AssignJob | commands.ReassignJob | commands.HandOverJob,
+    context: Context,
+    request: InterveneRequest,
     plan: Plan,
     client_id: str = "",
 ) -> str:
     """Record the choice of a courier, and return the id of the decision."""
-    chosen = command.assignment
+    chosen = request.assignment
     return record(
-        drafts,
+        context,
         pb.INTERVENTION_KIND_ASSIGN_JOB,
-        command,
-        job_ids=[command.job_id],
+        request,
+        job_ids=[context.item_id],
         client_id=client_id,
         courier_id=chosen.courier_id,
         mode=chosen.mode,
@@ -244,36 +254,28 @@ def _release(job: job_pb.Job, drafts: Drafts) -> None:
 
 
 def draft_offer(
-    state: MarketState,
-    job: job_pb.Job,
-    chosen: commands.Assignment,
-    plan: Plan,
-    decision_id: str,
-    now_us: int,
-    drafts: Drafts,
+    state: MarketState, job: job_pb.Job, chosen: Assignment, plan: Plan, decision_id: str, context: Context
 ) -> None:
     """Draft an offer, and its acceptance if the courier has agreed."""
-    event = drafts.add()
+    event = context.add()
     offer = event.offer_made.offer
-    offer.offer_id = drafts.new_id("offer", event)
+    offer.offer_id = context.new_id("offer", event)
     offer.courier_id, offer.intervention_decision_id = chosen.courier_id, decision_id
-    fill_jobs_and_pay(offer, state, [job], now_us)
+    fill_jobs_and_pay(offer, state, [job], context.now_us)
     fill_reserved_pickup(offer, state, state.courier_index[chosen.courier_id])
     offer.plan.extend(plan.stops)
-    _fill_pickup_route(offer, state, job, chosen, now_us)
+    _fill_pickup_route(offer, state, job, context)
     if chosen.mode == AGREED:
-        accept(state, offer, AGREED_WITH_OPERATOR, now_us, drafts)
+        accept(state, offer, AGREED_WITH_OPERATOR, context.now_us, context)
 
 
-def _fill_pickup_route(
-    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
-) -> None:
+def _fill_pickup_route(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, context: Context) -> None:
     """Fill in the distance and the duration to the pickup, including the stops before it."""
-    here = point_of(state.last_position(chosen.courier_id, chosen.seen))
+    here = point_of(state.last_position(offer.courier_id, context.live.seen(offer.courier_id)))
     for stop in offer.plan:
         there = state.visit(*key_of(stop)).point
-        offer.pickup_distance_metres += route_metres(state, chosen.courier_id, here, there)
+        offer.pickup_distance_metres += route_metres(state, offer.courier_id, here, there)
         here = there
         if key_of(stop) == (job.job_id, FIRST):
-            set_span(offer.pickup_duration, max(micros(stop.expected_time) - now_us, 0))
+            set_span(offer.pickup_duration, max(micros(stop.expected_time) - context.now_us, 0))
             return

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from dispatcher.core import commands, money
+from dispatcher.core import money
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
-from dispatcher.core.times import DAY_US, micros, timestamp
+from dispatcher.core.times import DAY_US, micros
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, next_state
@@ -14,10 +14,11 @@ from dispatcher.market.jobs.decide import draft_cancellation, draft_failure
 from dispatcher.market.operations.apply import CORRECTABLE_US
 from dispatcher.market.rounds.offers import open_offers
 from dispatcher.market.shared.client_limits import limits_holder
-from dispatcher.market.shared.interventions import OPERATOR_DECIDED, record
+from dispatcher.market.shared.interventions import OPERATOR_DECIDED, ByOperator, record, required
 from dispatcher.market.shared.job_checks import check_at_most, ended_job
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
 from dispatcher.money.cancellation import Finding
 from gig.v1 import events_pb2 as events_pb
@@ -25,6 +26,13 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import (
+    InterveneRequest,
+    PauseIntakeRequest,
+    PayAdjustment,
+    ResumeIntakeRequest,
+    SetClientLimitsRequest,
+)
 from gig.v1.types_pb2 import Reason
 
 # --- Records of interventions
@@ -34,7 +42,7 @@ def record_for_asked(
     state: MarketState,
     drafts: Drafts,
     kind: pb.InterventionKind,
-    command: commands.Intervention,
+    request: ByOperator,
     job: job_pb.Job,
     besides: str,
     **about: Any,
@@ -48,7 +56,7 @@ def record_for_asked(
         asked.append(job.reservation.courier_id)
     for courier_id in asked:
         if courier_id not in ("", besides):
-            record(drafts, kind, command, job_ids=[job.job_id], courier_id=courier_id, **about)
+            record(drafts, kind, request, job_ids=[job.job_id], courier_id=courier_id, **about)
 
 
 def about_job(job: job_pb.Job) -> dict[str, Any]:
@@ -59,112 +67,116 @@ def about_job(job: job_pb.Job) -> dict[str, Any]:
 # --- Cancellations and notices
 
 
-def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_CANCEL_JOB)
+def cancel_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """End a job in any state. Before the pickup it is cancelled by the policy's table; afterwards it fails.
 
     A courier who has picked up the job is paid in full, and the client pays only for served stops.
     """
-    job = state.job(command.job_id)
+    job = state.job(context.item_id)
     after_pickup = job.state == lifecycle.PICKED_UP
     next_state(job, Step.STOP if after_pickup else Step.CANCEL)
-    record(drafts, pb.INTERVENTION_KIND_CANCEL_JOB, command, **about_job(job))
-    record_for_asked(state, drafts, pb.INTERVENTION_KIND_CANCEL_JOB, command, job, job.courier_id)
-    fault = command.fault or job_pb.FAULT_PLATFORM
+    record(context, pb.INTERVENTION_KIND_CANCEL_JOB, request, **about_job(job))
+    record_for_asked(state, context, pb.INTERVENTION_KIND_CANCEL_JOB, request, job, job.courier_id)
+    fault = request.fault or job_pb.FAULT_PLATFORM
     if not after_pickup:
         draft_cancellation(
-            state, job, job_pb.ACTOR_OPERATOR, command.reason, Finding(fault, OPERATOR_DECIDED), now_us, drafts
+            state, job, job_pb.ACTOR_OPERATOR, request.reason, Finding(fault, OPERATOR_DECIDED), context.now_us, context
         )
         return job.job_id
     failed = events_pb.JobFailed(
-        reason=command.reason,
+        reason=request.reason,
         fault=fault,
         why=OPERATOR_DECIDED,
         by=job_pb.ACTOR_OPERATOR,
         policy_version=state.policy_of(job).version,
     )
-    failed = draft_failure(state, job, failed, drafts)
-    end_closing_shift(state, job.courier_id, failed.postings, now_us, drafts)
+    failed = draft_failure(state, job, failed, context)
+    end_closing_shift(state, job.courier_id, failed.postings, context.now_us, context)
     return job.job_id
 
 
-def send_notice(state: MarketState, command: commands.SendNotice, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(pb.INTERVENTION_KIND_SEND_NOTICE)
+def send_notice(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Send a notice to a courier's app. An admitted courier can get it before the first shift."""
-    courier_id = command.courier_id
+    courier_id = context.item_id
     if courier_id not in state.admissions:
         state.courier(courier_id)
-    if not command.notice.strip():
+    if not request.notice.strip():
         raise WrongState("EMPTY_NOTICE", "write a text for the courier")
-    record(drafts, pb.INTERVENTION_KIND_SEND_NOTICE, command, courier_id=courier_id, notice=command.notice)
+    record(context, pb.INTERVENTION_KIND_SEND_NOTICE, request, courier_id=courier_id, notice=request.notice)
     return courier_id
 
 
 # --- Adjustments and refunds
 
 
-def adjust_pay(state: MarketState, command: commands.AdjustPay, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_ADJUST_PAY)
+def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Pay a courier an additional amount, or correct an earlier adjustment. Return the id of the decision."""
-    courier = state.courier(command.courier_id)
-    if command.job_id:
-        _check_job(state, command)
-    if command.corrected_decision_id:
-        _check_correction(state, command, now_us)
-    elif command.minor_units <= 0:
+    adjustment: PayAdjustment = required(request, "adjustment")
+    courier = state.courier(context.item_id)
+    if adjustment.job_id:
+        _check_job(ended_job(state, adjustment.job_id, context.past), courier.courier_id)
+    if adjustment.corrected_decision_id:
+        _check_correction(state, adjustment, courier.courier_id, context.now_us)
+    elif adjustment.minor_units <= 0:
         text = "is required for an amount below 0: you can only take back an earlier adjustment"
         raise InvalidField("adjustment.corrected_decision_id", text, "NOTHING_TO_CORRECT")
-    code = types_pb.REASON_CODE_CORRECTION if command.corrected_decision_id else types_pb.REASON_CODE_ADJUSTMENT
+    code = types_pb.REASON_CODE_CORRECTION if adjustment.corrected_decision_id else types_pb.REASON_CODE_ADJUSTMENT
     return record(
-        drafts,
+        context,
         pb.INTERVENTION_KIND_ADJUST_PAY,
-        command,
-        ledger.adjustment(courier.courier_id, state.policy.currency_code, command.minor_units, Reason(code=code)),
+        request,
+        ledger.adjustment(courier.courier_id, state.policy.currency_code, adjustment.minor_units, Reason(code=code)),
         courier_id=courier.courier_id,
-        job_ids=[command.job_id] if command.job_id else [],
-        corrected_decision_id=command.corrected_decision_id,
+        job_ids=[adjustment.job_id] if adjustment.job_id else [],
+        corrected_decision_id=adjustment.corrected_decision_id,
     )
 
 
-def _check_job(state: MarketState, command: commands.AdjustPay) -> None:
-    job = ended_job(state, command.job_id, command.past)
-    if job.courier_id != command.courier_id or job.state == lifecycle.OFFERED:
+def _check_job(job: job_pb.Job, courier_id: str) -> None:
+    if job.courier_id != courier_id or job.state == lifecycle.OFFERED:
         text = f"job {job.job_id!r} belongs to another courier or to none: leave it out, and name it in the reason"
-        raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=command.courier_id)
+        raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=courier_id)
 
 
-def _check_correction(state: MarketState, command: commands.AdjustPay, now_us: int) -> None:
+def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id: str, now_us: int) -> None:
     """Raise an error unless the earlier adjustment is recent, of this courier, and at least as high."""
-    decision_id = command.corrected_decision_id
+    decision_id = adjustment.corrected_decision_id
     earlier = state.adjustments.get(decision_id)
-    if earlier is None or earlier.courier_id != command.courier_id or micros(earlier.time) < now_us - CORRECTABLE_US:
+    if earlier is None or earlier.courier_id != courier_id or micros(earlier.time) < now_us - CORRECTABLE_US:
         text = f"this courier has no adjustment {decision_id!r} of the last 30 days"
         raise NotFound("adjustment", decision_id, text)
-    if earlier.left_minor_units + command.minor_units < 0:
+    if earlier.left_minor_units + adjustment.minor_units < 0:
         left = money.text(earlier.left_minor_units, state.policy.currency_code)
         text = f"takes back too much: {left} of the adjustment is left"
         raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
 
 
-def refund(state: MarketState, command: commands.Refund, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(pb.INTERVENTION_KIND_REFUND)
+def refund(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Refund all or part of what a client paid for an ended job. The courier's pay does not change."""
-    job = ended_job(state, command.job_id, command.past)
+    job = ended_job(state, context.item_id, context.past)
     if job.state not in lifecycle.TERMINAL:
         text = f"job {job.job_id!r} has not ended: cancel it first, or wait for its end"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     currency, left = state.policy.currency_code, ledger.refundable(job)
     if not left:
         raise WrongState("NOTHING_TO_REFUND", "the client has paid nothing that is not refunded yet", job_id=job.job_id)
-    amount = command.minor_units or left
+    amount = request.refund_minor_units or left
     if amount > left:
         text = f"must be at most {left} ({money.text(left, currency)}): the client has paid no more"
         raise InvalidField("refund_minor_units", text, "REFUND_TOO_HIGH")
     record(
-        drafts,
+        context,
         pb.INTERVENTION_KIND_REFUND,
-        command,
+        request,
         ledger.job_refund(job, amount),
         job_ids=[job.job_id],
         client_id=job.client_id,
     )
-    event = drafts.add()
+    event = context.add()
     refunded = event.job_refunded.job
     refunded.CopyFrom(job)
     refunded.money.refunded_minor_units += amount
@@ -175,15 +187,16 @@ def refund(state: MarketState, command: commands.Refund, now_us: int, drafts: Dr
 # --- Limits of clients
 
 
-def set_client_limits(state: MarketState, command: commands.SetClientLimits, _now_us: int, drafts: Drafts) -> str:
+@decides(SetClientLimitsRequest)
+def set_client_limits(state: MarketState, request: SetClientLimitsRequest, context: Context) -> str:
     """Set limits for a client, who need not have placed a job yet. Limits that the command does not name stay."""
-    if not command.reset and not command.limits.ListFields():
+    if not request.reset_limits and not request.limits.ListFields():
         raise InvalidField("limits", "must hold at least one limit, unless reset_limits is true")
-    limits, holder = policy_pb.ClientLimits(), limits_holder(state, command.client_id)
-    if not command.reset and holder in state.own_limits:
+    limits, holder = policy_pb.ClientLimits(), limits_holder(state, request.client_id)
+    if not request.reset_limits and holder in state.own_limits:
         limits.CopyFrom(state.own_limits[holder])
-    limits.MergeFrom(command.limits)
-    record(drafts, pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, command, client_id=holder, client_limits=limits)
+    limits.MergeFrom(request.limits)
+    record(context, pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, request, client_id=holder, client_limits=limits)
     return holder
 
 
@@ -192,24 +205,27 @@ def set_client_limits(state: MarketState, command: commands.SetClientLimits, _no
 LONGEST_US = 31 * DAY_US
 
 
-def pause_intake(state: MarketState, command: commands.PauseIntake, now_us: int, drafts: Drafts) -> str:
+@decides(PauseIntakeRequest)
+def pause_intake(state: MarketState, request: PauseIntakeRequest, context: Context) -> str:
     """Refuse new jobs with a pickup in a zone until a time. Another pause of the zone replaces an earlier one."""
-    if all(zone.name != command.zone for zone in state.zones.zones):
-        raise NotFound("zone", command.zone)
-    if command.until_us <= now_us:
+    until_us = micros(request.until_time)
+    if all(zone.name != request.zone for zone in state.zones.zones):
+        raise NotFound("zone", request.zone)
+    if until_us <= context.now_us:
         raise InvalidField("until_time", "must be in the future", "PAST_END")
-    check_at_most(state, "until_time", command.until_us, now_us + LONGEST_US, "PAUSE_TOO_LONG")
-    record(drafts, pb.INTERVENTION_KIND_PAUSE_INTAKE, command, zone=command.zone)
-    pause = types_pb.IntakePause(zone=command.zone, reason=command.reason, until_time=timestamp(command.until_us))
-    drafts.add(intake_paused=events_pb.IntakePaused(pause=pause))
-    return command.zone
+    check_at_most(state, "until_time", until_us, context.now_us + LONGEST_US, "PAUSE_TOO_LONG")
+    record(context, pb.INTERVENTION_KIND_PAUSE_INTAKE, request, zone=request.zone)
+    pause = types_pb.IntakePause(zone=request.zone, reason=request.reason, until_time=request.until_time)
+    context.add(intake_paused=events_pb.IntakePaused(pause=pause))
+    return request.zone
 
 
-def resume_intake(state: MarketState, command: commands.ResumeIntake, now_us: int, drafts: Drafts) -> str:
+@decides(ResumeIntakeRequest)
+def resume_intake(state: MarketState, request: ResumeIntakeRequest, context: Context) -> str:
     """End a pause early."""
-    pause = state.pauses.get(command.zone)
-    if pause is None or micros(pause.until_time) <= now_us:
-        raise WrongState("NOT_PAUSED", f"the zone {command.zone!r} is not paused", zone=command.zone)
-    record(drafts, pb.INTERVENTION_KIND_RESUME_INTAKE, command, zone=command.zone)
-    drafts.add(intake_resumed=events_pb.IntakeResumed(zone=command.zone))
-    return command.zone
+    pause = state.pauses.get(request.zone)
+    if pause is None or micros(pause.until_time) <= context.now_us:
+        raise WrongState("NOT_PAUSED", f"the zone {request.zone!r} is not paused", zone=request.zone)
+    record(context, pb.INTERVENTION_KIND_RESUME_INTAKE, request, zone=request.zone)
+    context.add(intake_resumed=events_pb.IntakeResumed(zone=request.zone))
+    return request.zone

@@ -34,10 +34,10 @@ from dispatcher.market.operations.assignments import AGREED, checked_plan, draft
 from dispatcher.market.operations.decide import about_job
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, record
+from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, record, required
 from dispatcher.market.state.changes import drop_change, forget_courier
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.disclosure import is_near_home
 from dispatcher.market.travel.trips import driven_since_last_stop, fill_trip
 from dispatcher.money import ledger
@@ -56,23 +56,26 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
 
 
-def hand_over_job(state: MarketState, command: commands.HandOverJob, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_HAND_OVER_JOB)
+def hand_over_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Pay the courier for their part of a job, and give the rest to a courier who has agreed."""
-    job, chosen = state.job(command.job_id), command.assignment
+    now_us = context.now_us
+    job, chosen = state.job(context.item_id), required(request, "assignment")
     _check(job, chosen)
-    changed = _with_stop(state, job, command, now_us)
+    changed = _with_stop(state, job, request, context.live.seen(job.courier_id), now_us)
     served = _part_up_to_handover(state, job, changed)
     earned = _earned(state, job, served, now_us)
     rest = _rest(state, changed, job.pay.total.minor_units - sum(line.minor_units for line in earned), now_us)
     set_prices(changed, job.fare, rest.pay, job.surge)
     changed.courier_id, changed.offer_id = chosen.courier_id, ""
     with_rest = _state_with(state, rest)
-    plan = checked_plan(with_rest, rest, chosen, now_us)
+    plan = checked_plan(with_rest, rest, chosen, context)
 
-    record(drafts, pb.INTERVENTION_KIND_HAND_OVER_JOB, command, **about_job(job))
-    handed = drafts.add().job_handed_over
+    record(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **about_job(job))
+    handed = context.add().job_handed_over
     handed.job_id, handed.courier_id, handed.distance_metres = job.job_id, job.courier_id, served.metres
     handed.job.CopyFrom(changed)
     handed.postings.CopyFrom(ledger.handover(job, earned))
@@ -81,19 +84,19 @@ def hand_over_job(state: MarketState, command: commands.HandOverJob, now_us: int
         trail.record.Clear()
         trail.vouch(last_handover(changed), now_us)
         handed.evidence.CopyFrom(trail.record)
-    end_closing_shift(state, job.courier_id, handed.postings, now_us, drafts)
+    end_closing_shift(state, job.courier_id, handed.postings, now_us, context)
 
     # Draft a separate record, so that neither courier learns the other's id.
-    decision_id = record_assignment(drafts, command, plan)
+    decision_id = record_assignment(context, request, plan)
     if offer_id := state.couriers[chosen.courier_id].offer_id:
-        drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
-    first = len(drafts.events)
-    draft_offer(with_rest, rest, chosen, plan, decision_id, now_us, drafts)
-    _relate_to_whole_job(drafts.events[first], drafts.events[first + 1], changed)
+        context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
+    first = len(context.events)
+    draft_offer(with_rest, rest, chosen, plan, decision_id, context)
+    _relate_to_whole_job(context.events[first], context.events[first + 1], changed)
     return job.job_id
 
 
-def _check(job: job_pb.Job, chosen: commands.Assignment) -> None:
+def _check(job: job_pb.Job, chosen: Assignment) -> None:
     """Raise a DispatchError unless the job is picked up, and another courier has agreed to take it."""
     if job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
@@ -108,12 +111,15 @@ def _check(job: job_pb.Job, chosen: commands.Assignment) -> None:
         raise WrongState("TOO_MANY_STOPS", f"a job can have at most {MOST_NUMBER} stops: cancel it", job_id=job.job_id)
 
 
-def _with_stop(state: MarketState, job: job_pb.Job, command: commands.HandOverJob, now_us: int) -> job_pb.Job:
+def _with_stop(
+    state: MarketState, job: job_pb.Job, request: InterveneRequest, seen: commands.SeenAt | None, now_us: int
+) -> job_pb.Job:
     """Return a copy of the job with the stop of the handover, and with the trip that leads there."""
     number = last_handover(job)
     # A courier who has not collected the load yet leaves it where it is.
     awaited = places_of(job.spec)[number] if is_open(job, number) else None
-    place = command.place or awaited or _place_of_courier(state, job, command.seen)
+    chosen = request.handover_place if request.HasField("handover_place") else awaited
+    place = chosen or _place_of_courier(state, job, seen)
     changed, here = with_handover(job, place, now_us), point_of(place.position)
     try:
         # A stop that the courier has reached and not ended is left to the next courier.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
 from dispatcher.core.formatting import long_duration_text
 from dispatcher.core.messages import copied
@@ -14,26 +13,30 @@ from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.shared.job_checks import check_at_most
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.roads import check_roads
 from dispatcher.policy.defaults import fill_in
-from geo.zones.documents import ZoneError
+from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
 
 LONGEST_NOTICE_US = 366 * 86_400 * SECOND
 
 
-def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, drafts: Drafts) -> str:
+@decides(SetPolicyRequest)
+def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) -> str:
     """Publish a policy: at once, or announced with the notice that the current policy promises."""
-    if state.policy.version and command.policy.currency_code != state.policy.currency_code:
+    now_us = context.now_us
+    if state.policy.version and request.policy.currency_code != state.policy.currency_code:
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
     if state.policy.version:
-        _check_caps(state, command.policy, now_us)
-    check_roads(command.policy, state.roads)
-    urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, command.policy)
+        _check_caps(state, request.policy, now_us)
+    check_roads(request.policy, state.roads)
+    urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, request.policy)
     earliest_us = now_us if urgent else now_us + span(state.policy.notice_period)
-    effective_us = max(earliest_us, now_us) if command.effective_us is None else command.effective_us
+    effective_us = micros(request.effective_time) if request.HasField("effective_time") else earliest_us
     if effective_us - now_us > LONGEST_NOTICE_US:
         raise InvalidField("effective_time", "must be within a year", "NOTICE_TOO_LONG")
     if effective_us < now_us:
@@ -43,13 +46,13 @@ def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, dra
         text = f"must be at least {notice} from now: the current policy promises this notice"
         raise InvalidField("effective_time", text, "NOTICE_TOO_SHORT")
     if effective_us > now_us:
-        drafts.add(
+        context.add(
             policy_announced=events_pb.PolicyAnnounced(
-                policy=command.policy, operator_id=command.operator_id, effective_time=timestamp(effective_us)
+                policy=request.policy, operator_id=request.operator_id, effective_time=timestamp(effective_us)
             )
         )
     else:
-        enforce(state, command.policy, command.operator_id, drafts)
+        enforce(state, request.policy, request.operator_id, context)
     return str(state.policy.version + 1)
 
 
@@ -83,48 +86,50 @@ def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, draf
     drafts.add(policy_set=body)
 
 
-def set_zones(state: MarketState, command: commands.SetZones, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(SetZonesRequest)
+def set_zones(state: MarketState, request: SetZonesRequest, context: Context) -> str:
     """Replace all zones. Raises WrongState if the caller's edit is based on an outdated version of the zones."""
-    if command.based_on not in (0, state.zones_sequence):
+    if request.based_on not in (0, state.zones_sequence):
         text = "other zones are in force by now: load them, and make your changes again"
         raise WrongState("ZONES_CHANGED", text, version=str(state.zones_sequence))
     try:
-        zones = zones_from_geojson(command.geojson)
+        zones = zones_from_geojson(request.geojson.removeprefix(BYTE_ORDER_MARK))
     except ZoneError as error:
         raise ZonesInvalid(error.sentences) from error
     # The log keeps the repaired document, so that reading it again gives the same zones.
     body = events_pb.ZonesSet(
-        geojson=zones.document, operator_id=command.operator_id, previous_sequence=state.zones_sequence
+        geojson=zones.document, operator_id=request.operator_id, previous_sequence=state.zones_sequence
     )
-    drafts.add(zones_set=body)
+    context.add(zones_set=body)
     return str(len(zones.zones))
 
 
-def set_block(state: MarketState, command: commands.SetBlock, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(SetBlockRequest)
+def set_block(state: MarketState, request: SetBlockRequest, context: Context) -> str:
     """Block or unblock a client and a courier. Jobs in progress continue; an open offer and reservations end.
 
     A block that has outlived an erasure is lifted under the pseudonym.
     """
-    blocks = state.blocks_between(command.client_id, command.courier_id)
-    if command.blocked == bool(blocks):
-        return command.courier_id
-    pairs = blocks or [(command.client_id, command.courier_id)]
+    blocks = state.blocks_between(request.client_id, request.courier_id)
+    if request.blocked == bool(blocks):
+        return request.courier_id
+    pairs = blocks or [(request.client_id, request.courier_id)]
     for client_id, courier_id in pairs:
-        drafts.add(
+        context.add(
             pair_blocked=events_pb.PairBlocked(
                 client_id=client_id,
                 courier_id=courier_id,
-                blocked=command.blocked,
-                operator_id=command.operator_id,
-                reason=command.reason,
+                blocked=request.blocked,
+                operator_id=request.operator_id,
+                reason=request.reason,
             )
         )
-    courier, reason = state.couriers.get(command.courier_id), "an operator has blocked this match"
-    if command.blocked and courier is not None:
+    courier, reason = state.couriers.get(request.courier_id), "an operator has blocked this match"
+    if request.blocked and courier is not None:
         offer = state.offers.get(courier.offer_id)
-        if offer is not None and any(state.jobs[one.job_id].client_id == command.client_id for one in offer.jobs):
-            drafts.add(offer_answered=withdrawal(offer, reason))
-        for job_id in sorted(state.reserved.get(command.courier_id, ())):
-            if state.jobs[job_id].client_id == command.client_id:
-                end_with_terms(state, state.jobs[job_id], events_pb.RESERVATION_END_UNASSIGNED, reason, drafts)
+        if offer is not None and any(state.jobs[one.job_id].client_id == request.client_id for one in offer.jobs):
+            context.add(offer_answered=withdrawal(offer, reason))
+        for job_id in sorted(state.reserved.get(request.courier_id, ())):
+            if state.jobs[job_id].client_id == request.client_id:
+                end_with_terms(state, state.jobs[job_id], events_pb.RESERVATION_END_UNASSIGNED, reason, context)
     return pairs[0][1]

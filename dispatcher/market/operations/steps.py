@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.ids import PSEUDONYM
@@ -21,76 +20,83 @@ from dispatcher.market.job_model.stops import (
     stop_numbers,
 )
 from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
-from dispatcher.market.jobs.resumption import GIVING_UP, can_return, prepare_report
+from dispatcher.market.jobs.resumption import GIVING_UP, can_return, return_job
 from dispatcher.market.operations.decide import about_job
 from dispatcher.market.shared.interventions import check_reason, record
 from dispatcher.market.shared.job_checks import check_at_most, check_stop_number, ended_job
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.operations_service_pb2 import Completion, InterveneRequest
 
 
-def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int, drafts: Drafts) -> str:
+@decides(pb.INTERVENTION_KIND_COMPLETE_JOB, pb.INTERVENTION_KIND_RECORD_STEP)
+def complete_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Draft a step as if the courier had reported it. The operator vouches for it, so it needs no code or proof."""
-    job = ended_job(state, command.job_id, command.past)
-    is_end = command.step == COMPLETED and not command.stop
+    done, step = request.completion, request.completion.step or COMPLETED
+    job = ended_job(state, context.item_id, context.past)
+    seen = context.live.seen(job.courier_id)
+    is_end = step == COMPLETED and not done.stop
     if is_end and lifecycle.is_lost(job):
-        _complete_lost_job(state, job, command, now_us, drafts)
+        _complete_lost_job(state, job, request, context.now_us, context)
         return job.job_id
     _check_held(job)
-    check_stop_number(job, command.stop, "completion.stop")
-    if command.nobody_there and command.step != FAILED:
+    check_stop_number(job, done.stop, "completion.stop")
+    if done.nobody_there and step != FAILED:
         raise InvalidField("completion.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
-    if command.step == FAILED and is_open(job, FIRST):
+    if step == FAILED and is_open(job, FIRST):
         text = f"job {job.job_id!r} is not picked up: record the pickup first, or unassign or cancel the job"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     previous_us = previous_step_us(job)
-    at_us = _checked_time(state, command.occurred_us, previous_us, now_us)
-    stop = plan_stop(StopKey(job.job_id, reported_stop(command.step, command.stop)))
+    at_us = _checked_time(state, done, previous_us, context.now_us)
+    stop = plan_stop(StopKey(job.job_id, reported_stop(step, done.stop)))
     kind = pb.INTERVENTION_KIND_COMPLETE_JOB if is_end else pb.INTERVENTION_KIND_RECORD_STEP
-    record(drafts, kind, command, **about_job(job), stop=stop.kind, stop_number=stop.number)
-    if command.step == COMPLETED and is_open(job, FIRST):
-        job = _pick_up(state, job, max(previous_us, at_us - span(job.trip_duration)), drafts)
-    progress = courier_pb.Progress(step=command.step, stop=command.stop, nobody_there=command.nobody_there)
-    if command.step in GIVING_UP:
-        progress.reason = command.reason
-    first = len(drafts.events)
-    draft_step(state, job, progress, at_us, drafts, is_timed=command.occurred_us is not None)
-    draft_consequences(state, command.seen, at_us, now_us, drafts)
-    for event in drafts.events[first:]:
+    record(context, kind, request, **about_job(job), stop=stop.kind, stop_number=stop.number)
+    if step == COMPLETED and is_open(job, FIRST):
+        job = _pick_up(state, job, max(previous_us, at_us - span(job.trip_duration)), context)
+    progress = courier_pb.Progress(step=step, stop=done.stop, nobody_there=done.nobody_there)
+    if step in GIVING_UP:
+        progress.reason = request.reason
+    first = len(context.events)
+    draft_step(state, job, progress, at_us, context, is_timed=done.HasField("occurred_time"))
+    draft_consequences(state, seen, at_us, context.now_us, context)
+    for event in context.events[first:]:
         _mark(event, at_us)
     return job.job_id
 
 
-def prepare_completion(state: MarketState, command: commands.CompleteJob, now_us: int, drafts: Drafts) -> None:
+def prepare_completion(state: MarketState, request: InterveneRequest, context: Context) -> None:
     """Draft the next step that returns a job to the courier who last lost it to silence, as their own report would."""
-    job = state.jobs.get(command.job_id)
-    kept = next((row for row in reversed(state.interrupted.values()) if row.job_id == command.job_id), None)
-    if job is None or kept is None or command.step in GIVING_UP or not can_return(state, job, kept, now_us):
+    done, job = request.completion, state.jobs.get(context.item_id)
+    kept = next((row for row in reversed(state.interrupted.values()) if row.job_id == context.item_id), None)
+    if job is None or kept is None or done.step in GIVING_UP or not can_return(state, job, kept, context.now_us):
         return
-    check_reason(command)
-    check_stop_number(job, command.stop, "completion.stop")
-    _checked_time(state, command.occurred_us, micros(kept.assign_time), now_us)
+    check_reason(request)
+    check_stop_number(job, done.stop, "completion.stop")
+    _checked_time(state, done, micros(kept.assign_time), context.now_us)
     progress = courier_pb.Progress(job_id=job.job_id, step=courier_pb.PROGRESS_STEP_PICKED_UP)
-    prepare_report(state, commands.ReportProgress(courier_id=kept.courier_id, progress=progress), now_us, drafts)
+    return_job(
+        state, kept, courier_pb.ReportProgressRequest(courier_id=kept.courier_id, progress=progress), None, context
+    )
 
 
 def _complete_lost_job(
-    state: MarketState, job: job_pb.Job, command: commands.CompleteJob, now_us: int, drafts: Drafts
+    state: MarketState, job: job_pb.Job, request: InterveneRequest, now_us: int, drafts: Drafts
 ) -> None:
     """Complete a job that the market has ended after lost contact: post the rest of fare and pay, and the cash."""
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(job.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
-    at_us = _checked_time(state, command.occurred_us, previous_step_us(job), now_us)
+    at_us = _checked_time(state, request.completion, previous_step_us(job), now_us)
     at, rule = timestamp(min(at_us, micros(job.end_time))), state.policy_of(job).jobs.lost_contact
     shares = rule.fare_basis_points, rule.pay_basis_points
     postings = ledger.lost_contact(job, *shares, state.policy.tax_basis_points, rest=True)
     post_cash(postings, job, [number for number in stop_numbers(job.spec)[1:] if is_open(job, number)])
-    record(drafts, pb.INTERVENTION_KIND_COMPLETE_JOB, command, postings, **about_job(job))
+    record(drafts, pb.INTERVENTION_KIND_COMPLETE_JOB, request, postings, **about_job(job))
     event = drafts.add(lost_job_completed=events_pb.LostJobCompleted(job=job))
     done = event.lost_job_completed.job
     for stop in done.stops:
@@ -122,11 +128,11 @@ def _check_held(job: job_pb.Job) -> None:
     raise WrongState("JOB_STATE", text, job_id=job.job_id, state=lifecycle.state_name(job.state))
 
 
-def _checked_time(state: MarketState, occurred_us: int | None, previous_us: int, now_us: int) -> int:
+def _checked_time(state: MarketState, done: Completion, previous_us: int, now_us: int) -> int:
     """Return when a step happened, by default now. Raise InvalidField unless it lies after the previous step."""
-    if occurred_us is None:
+    if not done.HasField("occurred_time"):
         return now_us
-    field = "completion.occurred_time"
+    occurred_us, field = micros(done.occurred_time), "completion.occurred_time"
     check_at_most(state, field, occurred_us, now_us, "FUTURE_TIME")
     if occurred_us < previous_us:
         text = f"must be after the job's previous step at {moment_text(previous_us, state.time_zone)}"

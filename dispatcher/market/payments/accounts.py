@@ -14,6 +14,7 @@ from dispatcher.market.job_model.stops import LAST, StopKey, is_open, keys_of
 from dispatcher.market.shared.interventions import record
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import accounts
 from dispatcher.money.months import month_of, sign_of
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -22,6 +23,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import SettleAccountRequest
 
 COMPLETED, FAILED = courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED
 ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
@@ -78,22 +80,24 @@ def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_p
     return policy.payments.on_account
 
 
-def settle_account(state: MarketState, command: commands.SettleAccount, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(SettleAccountRequest)
+def settle_account(state: MarketState, request: SettleAccountRequest, context: Context) -> str:
     """Record that all or part of a balance is paid, or release it without a payment. Return the id of the decision."""
-    person_id, reference = command.person_id, command.reference.strip()
+    person_id, reference = request.person_id, request.reference.strip()
     account = state.balances.get(person_id)
     if account is None:
         raise WrongState("NOTHING_TO_SETTLE", f"{person_id!r} has no open account", person_id=person_id)
-    if not reference and not command.release:
+    if not reference and not request.release:
         raise InvalidField("reference", "is required: name the payment, invoice or receipt", "REFERENCE_REQUIRED")
-    return _record_settlement(drafts, command, account, reference, "minor_units", command.minor_units)
+    return _record_settlement(context, request, account, reference, "minor_units", request.minor_units)
 
 
-def settle_month(state: MarketState, command: commands.SettleMonth, now_us: int, drafts: Drafts) -> str:
+@decides(commands.SettleMonth)
+def settle_month(state: MarketState, request: commands.SettleMonth, context: Context) -> str:
     """Settle the periods that an operator has seen, except those that are settled already."""
-    month, currency = month_of(command.month, state.time_zone, now_us), state.policy.currency_code
-    open_periods = dict(command.open_periods)
-    for number, shown in enumerate(command.shown):
+    month, currency = month_of(request.asked.month, state.time_zone, context.now_us), state.policy.currency_code
+    open_periods = dict(request.open_periods)
+    for number, shown in enumerate(request.asked.periods):
         found = open_periods.pop((shown.person_id, shown.account), None)
         if found is None or found.first_sequence > shown.last_sequence:
             continue
@@ -113,14 +117,14 @@ def settle_month(state: MarketState, command: commands.SettleMonth, now_us: int,
             last_sequence=found.last_sequence if shown.part_minor_units in (0, abs(found.minor_units)) else 0,
         )
         account = types_pb.AccountBalance(person_id=shown.person_id, account=shown.account, balance=balance)
-        reference, field = command.reference.strip() or month.name, f"periods[{number}].part_minor_units"
-        _record_settlement(drafts, command, account, reference, field, shown.part_minor_units, settled)
+        reference, field = request.asked.reference.strip() or month.name, f"periods[{number}].part_minor_units"
+        _record_settlement(context, request.asked, account, reference, field, shown.part_minor_units, settled)
     return ""
 
 
 def _record_settlement(
     drafts: Drafts,
-    command: commands.SettleAccount | commands.SettleMonth,
+    request: SettleAccountRequest | months_pb.SettleMonthRequest,
     account: types_pb.AccountBalance,
     reference: str,
     field: str,
@@ -134,9 +138,9 @@ def _record_settlement(
         raise InvalidField(field, text, "SETTLEMENT_TOO_HIGH")
     return record(
         drafts,
-        pb.INTERVENTION_KIND_RELEASE_ACCOUNT if command.release else pb.INTERVENTION_KIND_SETTLE_ACCOUNT,
-        command,
-        accounts.settlement(account, part or left, reference, release=command.release),
+        pb.INTERVENTION_KIND_RELEASE_ACCOUNT if request.release else pb.INTERVENTION_KIND_SETTLE_ACCOUNT,
+        request,
+        accounts.settlement(account, part or left, reference, release=request.release),
         person_id=account.person_id,
         courier_id=account.person_id if account.account == types_pb.ACCOUNT_COURIER else "",
         settled_month=month,

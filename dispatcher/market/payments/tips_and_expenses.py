@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands, money
+from dispatcher.core import money
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.formatting import choice_text, duration_text
 from dispatcher.core.times import SECOND, known_end_us, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.shared.job_checks import ended_job, job_aboard
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import MOST
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 
 # --- Tips
 
@@ -20,30 +21,31 @@ from gig.v1 import job_pb2 as job_pb
 MAX_TIPS = 10
 
 
-def add_tip(state: MarketState, command: commands.AddTip, now_us: int, drafts: Drafts) -> str:
+@decides(AddTipRequest)
+def add_tip(state: MarketState, request: AddTipRequest, context: Context) -> str:
     """Add a tip to a completed job."""
-    job = ended_job(state, command.job_id, command.past)
-    if job.client_id != command.client_id:
+    job = ended_job(state, request.job_id, context.past)
+    if job.client_id != request.client_id:
         raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another client", job_id=job.job_id)
     if job.state != lifecycle.COMPLETED:
         raise WrongState("JOB_STATE", "only a completed job can be tipped", job_id=job.job_id)
     policy = state.policy.jobs
     if not policy.HasField("tip_window"):
         raise WrongState("NO_TIPS", "this market has no tips", job_id=job.job_id)
-    if now_us > known_end_us(job) + span(policy.tip_window):
+    if context.now_us > known_end_us(job) + span(policy.tip_window):
         raise WrongState("TIP_WINDOW_CLOSED", "the time to tip this job is over", job_id=job.job_id)
     if job.money.tips >= MAX_TIPS:
         raise WrongState("TIPS_FULL", f"a job can have at most {MAX_TIPS} tips", job_id=job.job_id)
-    if job.money.tip_minor_units + command.minor_units > MOST:
+    if job.money.tip_minor_units + request.minor_units > MOST:
         most = money.text(MOST, state.policy.currency_code)
         raise InvalidField("minor_units", f"is too high: the tips of a job must not exceed {most}", "TIP_TOO_HIGH")
-    event = drafts.add()
+    event = context.add()
     tipped = event.tip_added.job
     tipped.CopyFrom(job)
-    tipped.money.tip_minor_units += command.minor_units
+    tipped.money.tip_minor_units += request.minor_units
     tipped.money.tips += 1
     tipped.sequence = event.sequence
-    event.tip_added.postings.CopyFrom(ledger.tip(job, command.minor_units))
+    event.tip_added.postings.CopyFrom(ledger.tip(job, request.minor_units))
     return job.job_id
 
 
@@ -55,39 +57,40 @@ EXPENSE_WINDOW_US = 30 * 60 * SECOND
 MAX_EXPENSES = 10
 
 
-def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, drafts: Drafts) -> str:
+@decides(AddExpenseRequest)
+def add_expense(state: MarketState, request: AddExpenseRequest, context: Context) -> str:
     """Add an expense to a job that the courier has picked up, within the limits of the policy that priced it."""
-    job = _job_of_expense(state, command, now_us)
-    name = choice_text(job_pb.ExpenseKind, command.kind)
+    job = _job_of_expense(state, request, context)
+    name = choice_text(job_pb.ExpenseKind, request.kind)
     limits = {row.kind: row.most_minor_units for row in state.policy_of(job).expenses}
-    if command.kind not in limits:
+    if request.kind not in limits:
         raise WrongState("EXPENSE_KIND", f"the policy of this job has no refund for: {name}", job_id=job.job_id)
     if len(job.expenses) >= MAX_EXPENSES:
         raise WrongState("EXPENSES_FULL", f"a job can have at most {MAX_EXPENSES} expenses", job_id=job.job_id)
-    spent = sum(expense.minor_units for expense in job.expenses if expense.kind == command.kind)
-    if spent + command.minor_units > limits[command.kind]:
+    spent = sum(expense.minor_units for expense in job.expenses if expense.kind == request.kind)
+    if spent + request.minor_units > limits[request.kind]:
         currency = job.fare.total.currency_code
-        most, before = money.text(limits[command.kind], currency), money.text(spent, currency)
+        most, before = money.text(limits[request.kind], currency), money.text(spent, currency)
         text = f"is too high: a job can have at most {most} for {name}, and this one has {before} already"
         raise InvalidField("minor_units", text, "EXPENSE_TOO_HIGH")
-    event = drafts.add()
+    event = context.add()
     added = event.expense_added
-    added.decision_id = drafts.new_id("expense", event)
+    added.decision_id = context.new_id("expense", event)
     added.job_id, added.courier_id = job.job_id, job.courier_id
-    added.expense.kind, added.expense.minor_units = command.kind, command.minor_units
+    added.expense.kind, added.expense.minor_units = request.kind, request.minor_units
     added.expense.after_end = job.state in lifecycle.TERMINAL
-    added.expense.add_time.CopyFrom(timestamp(now_us))
-    added.postings.CopyFrom(ledger.expense(job, command.minor_units, command.kind))
+    added.expense.add_time.CopyFrom(timestamp(context.now_us))
+    added.postings.CopyFrom(ledger.expense(job, request.minor_units, request.kind))
     return job.job_id
 
 
-def _job_of_expense(state: MarketState, command: commands.AddExpense, now_us: int) -> job_pb.Job:
+def _job_of_expense(state: MarketState, request: AddExpenseRequest, context: Context) -> job_pb.Job:
     """Return a job that the courier has aboard, or has ended a short time ago. Raise a DispatchError for others."""
-    job = ended_job(state, command.job_id, command.past)
-    if job.courier_id != command.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
-        return job_aboard(state, command.job_id, command.courier_id, "an expense")
+    job = ended_job(state, request.job_id, context.past)
+    if job.courier_id != request.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
+        return job_aboard(state, request.job_id, request.courier_id, "an expense")
     window_us = min(EXPENSE_WINDOW_US, span(state.policy_of(job).jobs.memory))
-    if now_us >= known_end_us(job) + window_us or job.job_id not in state.jobs:
+    if context.now_us >= known_end_us(job) + window_us or job.job_id not in state.jobs:
         text = (
             f"job {job.job_id!r} has ended, and you can add expenses only for {duration_text(window_us)} after that: "
             "ask an operator to adjust your pay"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.reviews.contests import open_by_operator
@@ -12,51 +11,54 @@ from dispatcher.market.shared.interventions import record
 from dispatcher.market.state.couriers import NOTICE_US, admission_problems, expired_documents
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
+from gig.v1.oversight_service_pb2 import OpenReviewRequest
 
 
-def admit_courier(state: MarketState, command: commands.AdmitCourier, now_us: int, drafts: Drafts) -> str:
+@decides(AdmitCourierRequest)
+def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Context) -> str:
     """Record that a courier may work. The documents replace earlier ones."""
-    counts = Counter(document.kind for document in command.documents)
+    counts = Counter(document.kind for document in request.documents)
     repeated = next((kind for kind, count in counts.items() if count > 1), None)
     if repeated is not None:
         raise InvalidField("documents", f"must not contain two documents of the kind {repeated!r}", "REPEATED_DOCUMENT")
-    now = timestamp(now_us)
+    now = timestamp(context.now_us)
     admission = courier_pb.Admission(
-        courier_id=command.courier_id, documents=command.documents, admit_time=now, notice_time=now
+        courier_id=request.courier_id, documents=request.documents, admit_time=now, notice_time=now
     )
-    problems = " ".join(admission_problems(state.policy, admission, now_us)) or " ".join(
-        expired_documents(admission, now_us, state.time_zone)
+    problems = " ".join(admission_problems(state.policy, admission, context.now_us)) or " ".join(
+        expired_documents(admission, context.now_us, state.time_zone)
     )
     if problems:
         raise InvalidField("documents", f"are incomplete. {problems}", "DOCUMENTS_INCOMPLETE")
-    record(drafts, pb.INTERVENTION_KIND_ADMIT_COURIER, command, courier_id=command.courier_id)
-    drafts.add(courier_admitted=events_pb.CourierAdmitted(admission=admission))
-    return command.courier_id
+    record(context, pb.INTERVENTION_KIND_ADMIT_COURIER, request, courier_id=request.courier_id)
+    context.add(courier_admitted=events_pb.CourierAdmitted(admission=admission))
+    return request.courier_id
 
 
-def suspend_admission(state: MarketState, command: commands.SuspendAdmission, now_us: int, drafts: Drafts) -> str:
+@decides(SuspendAdmissionRequest)
+def suspend_admission(state: MarketState, request: SuspendAdmissionRequest, context: Context) -> str:
     """Ask a reviewer whether a courier may continue to work. Return the id of the review.
 
     Only the decision of the review can restrict the account.
     """
-    if command.courier_id not in state.admissions:
-        text = f"courier {command.courier_id!r} has no admission: to ask about the account, call OpenReview"
-        raise NotFound("admission", command.courier_id, text)
-    changes = not state.account(command.courier_id).is_restricted
+    if request.courier_id not in state.admissions:
+        text = f"courier {request.courier_id!r} has no admission: to ask about the account, call OpenReview"
+        raise NotFound("admission", request.courier_id, text)
+    changes = not state.account(request.courier_id).is_restricted
     record(
-        drafts,
+        context,
         pb.INTERVENTION_KIND_SUSPEND_ADMISSION,
-        command,
-        courier_id=command.courier_id,
+        request,
+        courier_id=request.courier_id,
         changes_standing=changes,
     )
-    asked = commands.OpenReview(
-        operator_id=command.operator_id, subject_id=command.courier_id, statement=command.reason
-    )
-    return open_by_operator(state, asked, now_us, drafts)
+    asked = OpenReviewRequest(operator_id=request.operator_id, subject_id=request.courier_id, statement=request.reason)
+    return open_by_operator(state, asked, context)
 
 
 def notify_of_expiry(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:

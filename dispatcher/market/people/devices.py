@@ -10,8 +10,8 @@ from dispatcher.core.errors import NoCaller, NotFound, WrongState
 from dispatcher.core.ids import PSEUDONYM, market_of_id
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.state.devices import device_key
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
@@ -74,33 +74,34 @@ def token_of(kept: snapshot_pb.KeptDevice, token_hash: bytes) -> snapshot_pb.Kep
     raise NoCaller("TOKEN_REPLACED", "this token was replaced: use the newest one, or ask for a new invitation")
 
 
-def invite(state: MarketState, command: commands.InvitePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.InvitePerson)
+def invite(state: MarketState, request: commands.InvitePerson, context: Context) -> str:
     """Open an invitation, or give an open one another code."""
     others = [
-        one for one in devices_of(state, command.person_id, command.wall_us) if one.device_id != command.device_id
+        one for one in devices_of(state, request.person_id, request.wall_us) if one.device_id != request.device_id
     ]
     if len(others) >= MAX_DEVICES:
-        text = f"{command.person_id!r} has {MAX_DEVICES} devices and open invitations: sign some of them out first"
+        text = f"{request.person_id!r} has {MAX_DEVICES} devices and open invitations: sign some of them out first"
         raise WrongState("TOO_MANY_DEVICES", text)
-    kept = state.access.devices.get(command.device_id)
+    kept = state.access.devices.get(request.device_id)
     is_open = kept is not None and kept.device.kind == access_pb.DEVICE_KIND_INVITATION
-    if command.replaces_code and not is_open:
+    if request.replaces_code and not is_open:
         raise invitation_ended()
     invitation = access_pb.Device(
-        device_id=command.device_id,
-        person_id=command.person_id,
+        device_id=request.device_id,
+        person_id=request.person_id,
         kind=access_pb.DEVICE_KIND_INVITATION,
-        roles=command.roles,
-        expire_time=timestamp(command.expire_us),
+        roles=request.roles,
+        expire_time=timestamp(request.expire_us),
     )
     body = events_pb.PersonInvited(
-        operator_id=command.operator_id,
+        operator_id=request.operator_id,
         invitation=invitation,
-        token_hash=command.token_hash,
-        wall_time=timestamp(command.wall_us),
+        token_hash=request.token_hash,
+        wall_time=timestamp(request.wall_us),
     )
-    drafts.add(person_invited=body)
-    return command.device_id
+    context.add(person_invited=body)
+    return request.device_id
 
 
 def invitation_ended() -> WrongState:
@@ -109,42 +110,44 @@ def invitation_ended() -> WrongState:
     return WrongState("INVITATION_ENDED", text)
 
 
-def renew(state: MarketState, command: commands.RenewToken, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.RenewToken)
+def renew(state: MarketState, request: commands.RenewToken, context: Context) -> str:
     """Replace the newest token of a device, or the code of an invitation. A repetition changes nothing."""
-    kept = find_device(state, command.device_id, command.wall_us)
-    if kept is not None and kept.token.token_hash == command.next_hash:
-        return command.device_id
-    if command.is_code and (kept is None or kept.token.token_hash != command.token_hash):
+    kept = find_device(state, request.device_id, request.wall_us)
+    if kept is not None and kept.token.token_hash == request.next_hash:
+        return request.device_id
+    if request.is_code and (kept is None or kept.token.token_hash != request.token_hash):
         raise code_invalid()
     if kept is None:
         raise signed_out()
-    token_of(kept, command.token_hash)
-    wall_time = timestamp(command.wall_us)
-    drafts.add(
+    token_of(kept, request.token_hash)
+    wall_time = timestamp(request.wall_us)
+    context.add(
         token_renewed=events_pb.TokenRenewed(
-            device_id=command.device_id, token_hash=command.next_hash, wall_time=wall_time
+            device_id=request.device_id, token_hash=request.next_hash, wall_time=wall_time
         )
     )
-    return command.device_id
+    return request.device_id
 
 
-def sign_out(state: MarketState, command: commands.SignOut, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.SignOut)
+def sign_out(state: MarketState, request: commands.SignOut, context: Context) -> str:
     """Sign out one device or one person. Raise NotFound for an invited device that the person does not have."""
-    person_id, device_id = command.person_id, command.device_id
+    person_id, device_id = request.person_id, request.device_id
     body = events_pb.SignedOut(
-        operator_id=command.operator_id,
+        operator_id=request.operator_id,
         person_id=person_id,
         everywhere=not device_id,
-        wall_time=timestamp(command.wall_us),
+        wall_time=timestamp(request.wall_us),
     )
     if is_invited(state, device_id):
         if device_id not in state.access.ids_of(person_id):
             raise NotFound("device", device_id, f"{person_id!r} has no device {device_id!r}: list their devices")
         body.device_id = device_id
     else:
-        ids = (device_id,) if device_id else command.ahead_ids
+        ids = (device_id,) if device_id else request.ahead_ids
         body.device_keys.extend(device_key(state.secret, person_id, one) for one in ids)
-        if command.ahead_ids:
-            body.ahead_time.CopyFrom(timestamp(command.ahead_us))
-    drafts.add(signed_out=body)
+        if request.ahead_ids:
+            body.ahead_time.CopyFrom(timestamp(request.ahead_us))
+    context.add(signed_out=body)
     return ""

@@ -10,8 +10,8 @@ from dispatcher.core.ids import deciders
 from dispatcher.core.times import set_time
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.shared.client_limits import has_lowered_limit
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import GOOD_ACCOUNT, person_key
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -22,45 +22,49 @@ from ratings.standing import Level
 OPEN_ACCOUNT = "OPEN_ACCOUNT"
 
 
-def record_access(state: MarketState, command: commands.RecordAccess, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.RecordAccess)
+def record_access(_state: MarketState, request: commands.RecordAccess, context: Context) -> str:
     """Record that an operator or reviewer has read data about people by privileged access."""
-    drafts.add(
+    context.add(
         data_accessed=events_pb.DataAccessed(
-            reader_id=command.reader_id, role=command.role, method=command.method, subject_ids=command.subject_ids
+            reader_id=request.reader_id, role=request.role, method=request.method, subject_ids=request.subject_ids
         )
     )
     return ""
 
 
-def postpone_erasure(state: MarketState, command: commands.PostponeErasure, now_us: int, drafts: Drafts) -> str:
+@decides(commands.PostponeErasure)
+def postpone_erasure(state: MarketState, request: commands.PostponeErasure, context: Context) -> str:
     """Record a request for erasure, once. Its deadline is one calendar month later (GDPR, article 12(3))."""
-    if command.person_id not in state.postponed_erasures:
-        postponed = drafts.add().erasure_postponed
-        postponed.person_id = command.person_id
-        postponed.request.call_key, postponed.request.digest = commands.idempotency_key(state.secret, command.erasure)
-        set_time(postponed.request_time, now_us)
+    if request.person_id not in state.postponed_erasures:
+        postponed = context.add().erasure_postponed
+        postponed.person_id = request.person_id
+        postponed.request.call_key, postponed.request.digest = commands.idempotency_key(state.secret, request.erasure)
+        set_time(postponed.request_time, context.now_us)
         postponed.due_time.FromDatetime(postponed.request_time.ToDatetime(state.time_zone) + relativedelta(months=1))
     return ""
 
 
-def erase(state: MarketState, command: commands.ErasePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.ErasePerson)
+def erase(state: MarketState, request: commands.ErasePerson, context: Context) -> str:
     """Decide to erase a person. Refused while they are active; the event does not name them."""
-    check_erasable(state, command.person_id)
-    key = _key_to_keep(state, command.person_id, command.person_id)
-    event = drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym, person_key=key))
-    if command.request is None and command.person_id in state.postponed_erasures:
-        event.request.CopyFrom(state.postponed_erasures[command.person_id].request)
-        event.request.subject_id = command.pseudonym
-    return command.pseudonym
+    check_erasable(state, request.person_id)
+    key = _key_to_keep(state, request.person_id, request.person_id)
+    event = context.add(person_erased=events_pb.PersonErased(pseudonym=request.pseudonym, person_key=key))
+    if context.identity is None and request.person_id in state.postponed_erasures:
+        event.request.CopyFrom(state.postponed_erasures[request.person_id].request)
+        event.request.subject_id = request.pseudonym
+    return request.pseudonym
 
 
-def complete_erasure(state: MarketState, command: commands.CompleteErasure, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.CompleteErasure)
+def complete_erasure(state: MarketState, request: commands.CompleteErasure, context: Context) -> str:
     """Record that an erasure is complete, once."""
-    if command.pseudonym not in state.erasures:
-        key = _key_to_keep(state, command.erased_id, command.pseudonym)
-        completed = events_pb.ErasureCompleted(pseudonym=command.pseudonym, events=command.events, person_key=key)
-        drafts.add(erasure_completed=completed)
-    return command.pseudonym
+    if request.pseudonym not in state.erasures:
+        key = _key_to_keep(state, request.erased_id, request.pseudonym)
+        completed = events_pb.ErasureCompleted(pseudonym=request.pseudonym, events=request.events, person_key=key)
+        context.add(erasure_completed=completed)
+    return request.pseudonym
 
 
 def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
+from dispatcher.core.errors import NotAllowed
 from dispatcher.core.messages import copied
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from gig.v1 import people_service_pb2 as people_pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 
 
 def profile_of(state: MarketState, person_id: str) -> people_pb.Profile:
@@ -14,22 +15,26 @@ def profile_of(state: MarketState, person_id: str) -> people_pb.Profile:
     return state.profiles.get(person_id) or people_pb.Profile(person_id=person_id)
 
 
-def set_profile(state: MarketState, command: commands.SetProfile, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Record the whole profile, with the fields of the change."""
-    change, profile = command.change, copied(profile_of(state, command.person_id))
-    if change.HasField("display_name"):
-        profile.display_name = change.display_name.strip()
-    if change.HasField("phone"):
-        profile.phone = change.phone.strip()
-    if change.HasField("place"):
-        profile.place.CopyFrom(change.place)
-    elif change.clear_place:
+@decides(SetProfileRequest)
+def set_profile(state: MarketState, request: SetProfileRequest, context: Context) -> str:
+    """Record the whole profile, with the fields of the request."""
+    is_own = context.role in ("client", "courier")
+    if is_own and (request.roles or request.clear_roles or request.HasField("employment_status")):
+        raise NotAllowed("NOT_YOUR_ROLE", "only operators can change roles and employment_status: leave them out")
+    profile = copied(profile_of(state, request.person_id))
+    if request.HasField("display_name"):
+        profile.display_name = request.display_name.strip()
+    if request.HasField("phone"):
+        profile.phone = request.phone.strip()
+    if request.HasField("place"):
+        profile.place.CopyFrom(request.place)
+    elif request.clear_place:
         profile.ClearField("place")
-    if change.roles or change.clear_roles:
-        profile.roles[:] = sorted(change.roles)
-    if change.HasField("employment_status"):
-        profile.employment_status = change.employment_status
-    body = drafts.add().profile_set
+    if request.roles or request.clear_roles:
+        profile.roles[:] = sorted(request.roles)
+    if request.HasField("employment_status"):
+        profile.employment_status = request.employment_status
+    body = context.add().profile_set
     body.profile.CopyFrom(profile)
-    body.operator_id = command.operator_id
-    return command.person_id
+    body.operator_id = "" if is_own else context.caller_id
+    return request.person_id

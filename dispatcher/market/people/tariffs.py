@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import choice_text
 from dispatcher.market.shared.interventions import record
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import SetClientTariffRequest
 
 
-def set_client_tariff(state: MarketState, command: commands.SetClientTariff, _now_us: int, drafts: Drafts) -> str:
+@decides(SetClientTariffRequest)
+def set_client_tariff(state: MarketState, request: SetClientTariffRequest, context: Context) -> str:
     """Record the next version of a client's tariff, unless it equals the present one."""
-    client_id, kinds = command.client_id, [fare.kind for fare in command.fares]
+    client_id, kinds = request.client_id, [fare.kind for fare in request.fares]
     for number, kind in enumerate(kinds):
         if kind not in state.job_rules.rates or kind in kinds[:number]:
             problem = "occurs twice" if kind in kinds[:number] else "is not a kind of job that the policy prices"
             raise InvalidField(f"fares[{number}].kind", f"{choice_text(types_pb.JobKind, kind)} {problem}")
     present = state.client_tariff(client_id)
-    if tuple(present.fares) != command.fares:
-        tariff = pb.ClientTariff(client_id=client_id, version=present.version + 1, fares=command.fares)
-        record(drafts, pb.INTERVENTION_KIND_SET_CLIENT_TARIFF, command, client_id=client_id, client_tariff=tariff)
+    if present.fares != request.fares:
+        tariff = pb.ClientTariff(client_id=client_id, version=present.version + 1, fares=request.fares)
+        record(context, pb.INTERVENTION_KIND_SET_CLIENT_TARIFF, request, client_id=client_id, client_tariff=tariff)
     return client_id

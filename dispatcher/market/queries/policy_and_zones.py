@@ -62,6 +62,11 @@ def pauses(market: Market, now_us: int) -> list[types_pb.IntakePause]:
     return [pause for pause in market.state.pauses.values() if now_us < micros(pause.until_time)]
 
 
+def pause_of(market: Market, zone: str) -> types_pb.IntakePause | None:
+    """Return the latest pause of a zone, unless an operator has ended it."""
+    return market.state.pauses.get(zone)
+
+
 def find_pause(market: Market, pickup: types_pb.Position, now_us: int) -> types_pb.IntakePause | None:
     """Return why the market accepts no new jobs at a pickup now, or None if it does."""
     return checks.find_pause(market.state, pickup, now_us)

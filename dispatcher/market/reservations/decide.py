@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.times import duration, micros, set_time
@@ -13,6 +12,7 @@ from dispatcher.market.shared.reservations import AGREED, CONFIRMED, OFFERED, RE
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
 from dispatcher.money.cancellation import consequence
 from dispatcher.policy.defaults import reservation_notice_us
@@ -21,6 +21,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import ConfirmReservationRequest, GiveBackReservationRequest
 from matching.filters.registry import FILTERS
 
 # Causes that are a person's own action. Any other cause is the market's decision about the courier, and gets an id.
@@ -61,9 +62,10 @@ def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
     drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
 
 
-def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: int, drafts: Drafts) -> str:
+@decides(ConfirmReservationRequest)
+def confirm(state: MarketState, request: ConfirmReservationRequest, context: Context) -> str:
     """Confirm a reserved job, after the market has asked for it."""
-    job = _reserved_job(state, command.job_id, command.courier_id, Step.CONFIRM)
+    job = _reserved_job(state, request.job_id, request.courier_id, Step.CONFIRM)
     reservation = job.reservation
     if reservation.state == CONFIRMED:
         raise WrongState("ALREADY_CONFIRMED", "you have already confirmed this job", job_id=job.job_id)
@@ -71,9 +73,9 @@ def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: in
         asked = moment_text(micros(reservation.next_time), state.time_zone)
         text = f"it is too early: the market asks you to confirm at {asked}"
         raise WrongState("TOO_EARLY", text, job_id=job.job_id)
-    if now_us >= micros(reservation.confirm_by_time):
+    if context.now_us >= micros(reservation.confirm_by_time):
         raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
-    courier = state.courier(command.courier_id)
+    courier = state.courier(request.courier_id)
     if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
         text = "go online before you confirm: the job begins soon"
         raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
@@ -84,14 +86,15 @@ def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: in
         )
         raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)
     confirmed = events_pb.ReservationConfirmed(job_id=job.job_id, courier_id=courier.courier_id)
-    drafts.add(reservation_confirmed=confirmed)
+    context.add(reservation_confirmed=confirmed)
     return job.job_id
 
 
-def give_back(state: MarketState, command: commands.GiveBackReservation, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(GiveBackReservationRequest)
+def give_back(state: MarketState, request: GiveBackReservationRequest, context: Context) -> str:
     """Give a reserved job back. This has no consequence for the courier."""
-    job = _reserved_job(state, command.job_id, command.courier_id, Step.GIVE_BACK)
-    end(job, events_pb.RESERVATION_END_GIVEN_BACK, drafts, command.reason)
+    job = _reserved_job(state, request.job_id, request.courier_id, Step.GIVE_BACK)
+    end(job, events_pb.RESERVATION_END_GIVEN_BACK, context, request.reason)
     return job.job_id
 
 

@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 import numpy as np
 
-from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
 from dispatcher.languages.reasons import sentence
@@ -28,17 +27,19 @@ from dispatcher.market.reservations.offers import (
 from dispatcher.market.rounds.filter_counts import filter_counts
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay
 from dispatcher.market.rounds.plan_checks import plan_with
-from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, record
+from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, ByOperator, record
 from dispatcher.market.shared.reservations import is_reserved, last_offer_us, next_look_us, scheduling_of
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.rules import Context
 from dispatcher.market.state.set_aside import SetAside
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
 from matching.filters.registry import EligibilityFilter
 from matching.solve.candidates import eligible_pairs
 
@@ -216,31 +217,29 @@ _REFUSALS = {
 
 
 def take_reservation(
-    state: MarketState, job: job_pb.Job, kind: pb.InterventionKind, command: commands.Intervention, drafts: Drafts
+    state: MarketState, job: job_pb.Job, kind: pb.InterventionKind, request: ByOperator, drafts: Drafts
 ) -> None:
     """Draft the record of the intervention, and the end of the reservation or its offer. Nobody is at fault."""
-    record(drafts, kind, command, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id)
+    record(drafts, kind, request, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id)
     end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
 
 
-def reserve_by_hand(
-    state: MarketState, job: job_pb.Job, command: commands.AssignJob | commands.ReassignJob, now_us: int, drafts: Drafts
-) -> None:
+def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
     """Offer a scheduled job to a courier, or record that they have agreed. They confirm it as usual.
 
     A courier who has reserved the job, or considers its offer, loses it.
     """
-    chosen, former_id = command.assignment, job.reservation.courier_id
-    choice = _checked_choice(state, job, chosen, now_us)
+    chosen, former_id, now_us = request.assignment, job.reservation.courier_id, context.now_us
+    choice = _checked_choice(state, job, chosen, context)
     is_taken = former_id not in ("", chosen.courier_id)
     if is_taken:
-        take_reservation(state, job, pb.INTERVENTION_KIND_REASSIGN_JOB, command, drafts)
+        take_reservation(state, job, pb.INTERVENTION_KIND_REASSIGN_JOB, request, context)
     has_agreed = chosen.mode == pb.ASSIGNMENT_MODE_AGREED
     # Draft a separate record, so that neither courier learns the other's id.
     decision_id = record(
-        drafts,
+        context,
         pb.INTERVENTION_KIND_ASSIGN_JOB,
-        command,
+        request,
         job_ids=[job.job_id],
         client_id="" if is_taken else job.client_id,
         courier_id=chosen.courier_id,
@@ -248,11 +247,11 @@ def reserve_by_hand(
         evidence=chosen.evidence if has_agreed else "",
     )
     if former_id == chosen.courier_id:
-        end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
-    event = drafts.add()
+        end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, context)
+    event = context.add()
     event.reservation_offered.job_id = job.job_id
     offer = event.reservation_offered.offer
-    offer.offer_id, offer.intervention_decision_id = drafts.new_id("offer", event), decision_id
+    offer.offer_id, offer.intervention_decision_id = context.new_id("offer", event), decision_id
     fill_reservation_offer(offer, state, job, choice, now_us)
     offer.ClearField("reason")  # no costs were compared
     # An open offer keeps the job out of the queue.
@@ -260,10 +259,10 @@ def reserve_by_hand(
     set_time(offer.expire_time, expires_us)
     set_span(offer.time_to_answer, expires_us - now_us)
     if has_agreed:
-        agree_ahead(offer, sentence(AGREED_WITH_OPERATOR), drafts)
+        agree_ahead(offer, sentence(AGREED_WITH_OPERATOR), context)
 
 
-def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Choice:
+def _checked_choice(state: MarketState, job: job_pb.Job, chosen: Assignment, context: Context) -> Choice:
     """Return the chosen courier as a candidate. Raise a DispatchError if they cannot reserve the job."""
     courier_id = chosen.courier_id
     if courier_id not in state.couriers:
@@ -276,7 +275,8 @@ def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assign
     if problems := list(admission_problems(state.policy, state.admissions.get(courier_id), wanted_us(job))):
         text = f"the courier is not admitted at the time of the pickup. {' '.join(problems)}"
         raise WrongState("CANNOT_RESERVE", text, courier_id=courier_id)
-    choice = choose_one(state, job, courier_id, state.position_delta(courier_id, chosen.seen), now_us)
+    moved = state.position_delta(courier_id, context.live.seen(courier_id))
+    choice = choose_one(state, job, courier_id, moved, context.now_us)
     if not len(choice.candidates):
         reasons = (_REFUSALS.get(one, f"they do not pass the filter {one.name.lower()}") for one in choice.removed)
         text = f"the courier cannot reserve this job: {'; '.join(reasons) or 'they cannot reach the pickup'}"

@@ -14,56 +14,59 @@ from dispatcher.market.shared.plausibility import find_flag_review
 from dispatcher.market.shared.review_procedure import LONGEST_STATEMENTS, fits_statement, open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import level_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.oversight_service_pb2 import OpenReviewRequest
 
 # The limit of open contests per person. Reviewers decide the oldest first, so more would delay everybody.
 MAX_CONTESTS = 100
 
 
-def contest(state: MarketState, command: commands.ContestDecision, now_us: int, drafts: Drafts) -> str:
+@decides(commands.ContestDecision)
+def contest(state: MarketState, request: commands.ContestDecision, context: Context) -> str:
     """Open a review of a decision, or add the person's statement to the review that is already open.
 
     A decision that has outlived the person's erasure is reviewed under the pseudonym.
     """
-    decision = command.decision
+    decision = request.decision
     about = decision.decision_id
-    if decision.person_id not in state.names_of(command.person_id):
+    if decision.person_id not in state.names_of(request.person_id):
         raise NotYours("NOT_YOUR_DECISION", "this decision is about another person", decision_id=about)
-    command = replace(command, person_id=decision.person_id)
+    request = replace(request, person_id=decision.person_id)
     if decision.kind == pb.DECISION_KIND_CONTEST:
         raise WrongState("ANSWERED", "this decision is a human's answer to a contest, and is final")
-    if not decision.HasField("contest_by_time") or now_us > micros(decision.contest_by_time):
+    if not decision.HasField("contest_by_time") or context.now_us > micros(decision.contest_by_time):
         raise WrongState("CONTEST_CLOSED", "the period for contesting this decision is over", decision_id=about)
-    flag = _open_flag_review(state, command)
+    flag = _open_flag_review(state, request)
     if flag is not None:
-        return _add_statement(flag, command, drafts)
+        return _add_statement(flag, request, context)
     reviews = [review for review in state.reviews.values() if review.decision_id == about]
     standing = next((review for review in reviews if review.kind == pb.REVIEW_KIND_STANDING), None)
-    if standing is not None and standing.subject_id == command.person_id:
-        return _add_statement(standing, command, drafts)
-    if command.contested_before or any(review.subject_id == command.person_id for review in reviews):
+    if standing is not None and standing.subject_id == request.person_id:
+        return _add_statement(standing, request, context)
+    if request.contested_before or any(review.subject_id == request.person_id for review in reviews):
         raise WrongState("CONTESTED", "this decision has already been contested", decision_id=about)
-    _check_contests(state, command.person_id)
+    _check_contests(state, request.person_id)
     review = pb.Review(
         kind=pb.REVIEW_KIND_CONTEST,
-        subject_id=command.person_id,
+        subject_id=request.person_id,
         decision_id=about,
         decision_kind=decision.kind,
         job_id=decision.job_id,
-        statement=command.statement,
+        statement=request.statement,
     )
     set_deciders(review, deciders(decision))
-    if (refusal := command.upheld) is not None:
+    if (refusal := request.upheld) is not None:
         review.held_pay.extend(refusal.held_pay)
         review.held_charges.extend(refusal.held_charges)
         set_deciders(review, (opinion.reviewer_id for opinion in refusal.opinions))
     if decision.HasField("rating"):
         review.rating.CopyFrom(decision.rating)
-    return str(open_review(state, drafts, now_us, review, people_in(decision)).review_id)
+    return str(open_review(state, context, context.now_us, review, people_in(decision)).review_id)
 
 
 def _check_contests(state: MarketState, person_id: str) -> None:
@@ -74,55 +77,57 @@ def _check_contests(state: MarketState, person_id: str) -> None:
         raise WrongState("TOO_MANY_CONTESTS", text, person_id=person_id)
 
 
-def _open_flag_review(state: MarketState, command: commands.ContestDecision) -> pb.Review | None:
+def _open_flag_review(state: MarketState, request: commands.ContestDecision) -> pb.Review | None:
     """Return the person's open review of flags if the decision is a flag, or None."""
-    if command.decision.kind != pb.DECISION_KIND_FLAG:
+    if request.decision.kind != pb.DECISION_KIND_FLAG:
         return None
-    return find_flag_review(state, command.person_id, command.decision)
+    return find_flag_review(state, request.person_id, request.decision)
 
 
-def _add_statement(review: pb.Review, command: commands.ContestDecision, drafts: Drafts) -> str:
+def _add_statement(review: pb.Review, request: commands.ContestDecision, drafts: Drafts) -> str:
     """Add the person's statement to an open review. Raise InvalidField if the review would become too long."""
-    if not fits_statement(review, command.statement):
+    if not fits_statement(review, request.statement):
         text = f"is too long: the statements of a review must not exceed {LONGEST_STATEMENTS} characters together"
         raise InvalidField("statement", text, "STATEMENTS_TOO_LONG")
     added = events_pb.ReviewStatementAdded(
-        review_id=review.review_id, person_id=command.person_id, statement=command.statement
+        review_id=review.review_id, person_id=request.person_id, statement=request.statement
     )
     drafts.add(review_statement_added=added)
     return str(review.review_id)
 
 
-def open_by_operator(state: MarketState, command: commands.OpenReview, now_us: int, drafts: Drafts) -> str:
+@decides(OpenReviewRequest)
+def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Context) -> str:
     """Open a review of an account for an operator. Nothing else changes for the person until the review is decided.
 
     A restriction that has outlived the person's erasure is reviewed under the pseudonym.
     """
-    account = state.account(command.subject_id)
-    if account.is_restricted:
-        command = replace(command, subject_id=state.standing_holder(command.subject_id))
-    reviews = (review for review in state.reviews.values() if review.subject_id == command.subject_id)
+    account = state.account(request.subject_id)
+    subject_id = state.standing_holder(request.subject_id) if account.is_restricted else request.subject_id
+    reviews = (review for review in state.reviews.values() if review.subject_id == subject_id)
     if any(review.kind == pb.REVIEW_KIND_STANDING for review in reviews):
-        raise WrongState("UNDER_REVIEW", "a review of this account is already open", person_id=command.subject_id)
+        raise WrongState("UNDER_REVIEW", "a review of this account is already open", person_id=subject_id)
     change = rating_pb.StandingChange(
-        person_id=command.subject_id,
+        person_id=subject_id,
         before=level_of(account.level),
         after=policy_pb.STANDING_LEVEL_UNDER_REVIEW,
-        reason=command.statement,
+        reason=request.statement,
         policy_version=state.policy.version,
     )
-    set_deciders(change, [command.operator_id])
+    set_deciders(change, [request.operator_id])
     before = deciders(account.change) if account.is_restricted and account.change is not None else []
     # A restricted or ended account stays so while the review is open.
     decision_id = (
-        account.decision_id if account.is_restricted else change_standing_by_human(state, change, now_us, drafts)
+        account.decision_id
+        if account.is_restricted
+        else change_standing_by_human(state, change, context.now_us, context)
     )
     review = pb.Review(
         kind=pb.REVIEW_KIND_STANDING,
-        subject_id=command.subject_id,
+        subject_id=subject_id,
         decision_id=decision_id,
         decision_kind=pb.DECISION_KIND_STANDING,
-        statement=command.statement,
+        statement=request.statement,
     )
-    set_deciders(review, [command.operator_id, *before])
-    return str(open_review(state, drafts, now_us, review).review_id)
+    set_deciders(review, [request.operator_id, *before])
+    return str(open_review(state, context, context.now_us, review).review_id)

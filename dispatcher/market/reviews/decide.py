@@ -16,6 +16,7 @@ from dispatcher.market.reviews.standing import change_standing_by_human
 from dispatcher.market.shared.review_procedure import holds_money, is_party, jobs_of, opinions_needed, people_of
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import level_of
 from dispatcher.money import ledger
 from gig.v1 import events_pb2 as events_pb
@@ -24,6 +25,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 
 UPHELD, OVERTURNED = pb.REVIEW_OUTCOME_UPHELD, pb.REVIEW_OUTCOME_OVERTURNED
 GOOD, UNSPECIFIED = policy_pb.STANDING_LEVEL_GOOD, policy_pb.STANDING_LEVEL_UNSPECIFIED
@@ -35,72 +37,76 @@ SANCTIONS = (
 )
 
 
-def claim(state: MarketState, command: commands.ClaimReview, now_us: int, drafts: Drafts) -> str:
+@decides(ClaimReviewRequest)
+def claim(state: MarketState, request: ClaimReviewRequest, context: Context) -> str:
     """Claim the given review, or the most urgent one that the reviewer may decide."""
+    now_us = context.now_us
     for claimed in state.reviews.values():
-        if _has_claim(claimed, command.reviewer_id, now_us) and claimed.review_id != command.review_id:
+        if _has_claim(claimed, request.reviewer_id, now_us) and claimed.review_id != request.review_id:
             text = f"you have already claimed review {claimed.review_id!r}: decide it first"
             raise WrongState("CLAIMS_ANOTHER", text, review_id=claimed.review_id)
-    job_ids = jobs_of(state, command.reviewer_id)
+    job_ids = jobs_of(state, request.reviewer_id)
     met = people_of(state, job_ids)
-    if command.review_id:
-        review = _find_open_review(state, command.review_id)
-        refusal = _refusal(state, review, command, job_ids, met, now_us)
+    if request.review_id:
+        review = _find_open_review(state, request.review_id)
+        refusal = _refusal(state, review, request, job_ids, met, context)
         if refusal is not None:
             raise refusal
     else:
-        unclaimed = (review for review in state.reviews.values() if not _is_claimed_by_another(review, command, now_us))
+        unclaimed = (review for review in state.reviews.values() if not _is_claimed_by_another(review, request, now_us))
         queue = sorted(unclaimed, key=lambda review: micros(review.answer_by_time))
-        available = (review for review in queue if _refusal(state, review, command, job_ids, met, now_us) is None)
+        available = (review for review in queue if _refusal(state, review, request, job_ids, met, context) is None)
         first = next(available, None)
         if first is None:
             raise NotFound("review", "", "no review is available")
         review = first
-    drafts.add(
+    context.add(
         review_claimed=events_pb.ReviewClaimed(
             review_id=review.review_id,
-            reviewer_id=command.reviewer_id,
+            reviewer_id=request.reviewer_id,
             expire_time=timestamp(now_us + span(state.policy.reviews.claim_limit)),
         )
     )
     return str(review.review_id)
 
 
-def decide(state: MarketState, command: commands.DecideReview, now_us: int, drafts: Drafts) -> str:
+@decides(DecideReviewRequest)
+def decide(state: MarketState, request: DecideReviewRequest, context: Context) -> str:
     """Record an opinion and pay for it. With enough opinions the review ends, and its consequences follow."""
-    review = _find_open_review(state, command.review_id)
-    if not _has_claim(review, command.reviewer_id, now_us):
+    now_us = context.now_us
+    review = _find_open_review(state, request.review_id)
+    if not _has_claim(review, request.reviewer_id, now_us):
         raise WrongState(
             "NOT_CLAIMED", "claim this review first: you have no claim, or it has expired", review_id=review.review_id
         )
-    job_ids = jobs_of(state, command.reviewer_id)
-    refusal = _refusal(state, review, command, job_ids, people_of(state, job_ids), now_us)
+    job_ids = jobs_of(state, request.reviewer_id)
+    refusal = _refusal(state, review, request, job_ids, people_of(state, job_ids), context)
     if refusal is not None:
         raise refusal
-    _check_fields(state, review, command)
+    _check_fields(state, review, request)
     opinion = pb.ReviewOpinion(
-        reviewer_id=command.reviewer_id,
-        outcome=command.outcome,
-        reason=command.reason,
-        level=_level(review, command),
+        reviewer_id=request.reviewer_id,
+        outcome=request.outcome,
+        reason=request.reason,
+        level=_level(review, request),
         time_spent=duration(now_us - micros(review.claim_time)),
         time=timestamp(now_us),
-        compensation_minor_units=command.compensation_minor_units,
+        compensation_minor_units=request.compensation_minor_units,
     )
     review_pay = ledger.review_pay(
-        command.reviewer_id,
+        request.reviewer_id,
         state.policy.currency_code,
         state.policy.reviews.piece_minor_units,
         reason(types_pb.REASON_CODE_REVIEW_PAY, Value(name=review.review_id)),
     )
-    drafts.add(
+    context.add(
         review_opinion_given=events_pb.ReviewOpinionGiven(
             review_id=review.review_id, opinion=opinion, postings=review_pay
         )
     )
     opinions = [*review.opinions, opinion]
     if len(opinions) >= opinions_needed(review.opinions_needed, opinions):
-        _end_review(state, review, opinions, command.past, now_us, drafts)
+        _end_review(state, review, opinions, context.past, now_us, context)
     return str(review.review_id)
 
 
@@ -116,25 +122,23 @@ def _has_claim(review: pb.Review, reviewer_id: str, now_us: int) -> bool:
     return review.claimed_by == reviewer_id and now_us < micros(review.claim_expire_time)
 
 
-def _is_claimed_by_another(
-    review: pb.Review, command: commands.ClaimReview | commands.DecideReview, now_us: int
-) -> bool:
-    return review.claimed_by not in ("", command.reviewer_id) and now_us < micros(review.claim_expire_time)
+def _is_claimed_by_another(review: pb.Review, request: ClaimReviewRequest | DecideReviewRequest, now_us: int) -> bool:
+    return review.claimed_by not in ("", request.reviewer_id) and now_us < micros(review.claim_expire_time)
 
 
 def _refusal(
     state: MarketState,
     review: pb.Review,
-    command: commands.ClaimReview | commands.DecideReview,
+    request: ClaimReviewRequest | DecideReviewRequest,
     job_ids: Collection[str],
     met: Collection[str],
-    now_us: int,
+    context: Context,
 ) -> WrongState | NotYours | None:
     """Return the error if a reviewer must not decide a review, for example one about themselves; otherwise None.
 
     ``job_ids``: the jobs that the reviewer was involved in. ``met``: everybody involved in these jobs.
     """
-    reviewer_id = command.reviewer_id
+    reviewer_id = request.reviewer_id
     if reviewer_id == review.subject_id:
         return NotYours("OWN_CASE", "you cannot decide a review about yourself", review_id=review.review_id)
     if any(opinion.reviewer_id == reviewer_id for opinion in review.opinions):
@@ -144,7 +148,7 @@ def _refusal(
         return NotYours("OWN_DECISION", "you cannot review your own decision", review_id=review.review_id)
     if (
         review.subject_id in met
-        or review.review_id in command.conflicts
+        or review.review_id in context.conflicts
         or is_party(state, review, reviewer_id, job_ids)
     ):
         text = (
@@ -152,34 +156,34 @@ def _refusal(
             "or about a person with whom you have had a job"
         )
         return NotYours("PARTY", text, review_id=review.review_id)
-    if _is_claimed_by_another(review, command, now_us):
+    if _is_claimed_by_another(review, request, context.now_us):
         return WrongState("CLAIMED", "another reviewer has claimed this review", review_id=review.review_id)
     return None
 
 
-def _check_fields(state: MarketState, review: pb.Review, command: commands.DecideReview) -> None:
+def _check_fields(state: MarketState, review: pb.Review, request: DecideReviewRequest) -> None:
     """Raise InvalidField if the fields of a decision do not fit the review."""
     limit = state.policy.reviews.compensation_limit_minor_units
-    if not command.reason.strip():
+    if not request.reason.strip():
         raise InvalidField("reason", "is required: give the reason for the decision")
-    if command.compensation_minor_units and command.outcome != OVERTURNED:
+    if request.compensation_minor_units and request.outcome != OVERTURNED:
         raise InvalidField("compensation_minor_units", "must be 0 unless the decision is overturned")
-    if command.compensation_minor_units > limit:
+    if request.compensation_minor_units > limit:
         text = f"must be at most {limit} ({money.text(limit, state.policy.currency_code)})"
         raise InvalidField("compensation_minor_units", text)
     if review.kind != pb.REVIEW_KIND_STANDING:
-        if command.level != UNSPECIFIED:
+        if request.level != UNSPECIFIED:
             raise InvalidField("level", "must be empty: this review is not about an account")
-    elif command.outcome == UPHELD and command.level not in SANCTIONS:
+    elif request.outcome == UPHELD and request.level not in SANCTIONS:
         raise InvalidField("level", "is required: watch, restricted or ended")
-    elif command.outcome == OVERTURNED and command.level not in (UNSPECIFIED, GOOD):
+    elif request.outcome == OVERTURNED and request.level not in (UNSPECIFIED, GOOD):
         raise InvalidField("level", "must be good or empty if the concern is overturned")
 
 
-def _level(review: pb.Review, command: commands.DecideReview) -> policy_pb.StandingLevel:
+def _level(review: pb.Review, request: DecideReviewRequest) -> policy_pb.StandingLevel:
     if review.kind != pb.REVIEW_KIND_STANDING:
         return UNSPECIFIED
-    return command.level if command.outcome == UPHELD else GOOD
+    return request.level if request.outcome == UPHELD else GOOD
 
 
 def _end_review(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.complete import check_same_members
 from dispatcher.core.errors import NotYours, WrongState
-from dispatcher.core.messages import copied, named_value, value_name
+from dispatcher.core.messages import named_value, value_name
 from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, known_end_us, micros, span, timestamp
 from dispatcher.languages.reasons import sentence
@@ -13,14 +13,15 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import trip_begun_us, wanted_us
 from dispatcher.market.shared.job_checks import ended_job
 from dispatcher.market.shared.review_procedure import open_review
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.rating_service_pb2 import RateJobRequest
 from gig.v1.types_pb2 import Reason
 from ratings.exclusions import Cause, Circumstances, Exclusion, ExclusionRules, exclusion
 
@@ -29,10 +30,19 @@ CLIENT, COURIER = job_pb.ACTOR_CLIENT, job_pb.ACTOR_COURIER
 FLAGGED = (Cause.SAFETY_REPORT, Cause.RETALIATION)
 
 
-def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Drafts) -> str:
+@decides(RateJobRequest)
+def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
     """Add a rating to a completed job, and open a review if a human must decide whether the rating counts."""
-    rating = copied(command.rating)
-    job = ended_job(state, rating.job_id, command.past)
+    now_us = context.now_us
+    rating = rating_pb.Rating(
+        job_id=request.job_id,
+        rater=request.rater,
+        rater_id=request.rater_id,
+        stars=request.stars,
+        tags=request.tags,
+        comment=request.comment,
+    )
+    job = ended_job(state, rating.job_id, context.past)
     by_client = rating.rater == CLIENT
     if rating.rater_id != (job.client_id if by_client else job.courier_id):
         raise NotYours("NOT_YOUR_JOB", "only the client and the courier of a job can rate it", job_id=job.job_id)
@@ -40,9 +50,9 @@ def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Dra
         raise WrongState("JOB_STATE", "only a completed job can be rated", job_id=job.job_id)
     if now_us > known_end_us(job) + span(state.policy.ratings.window):
         raise WrongState("RATING_WINDOW_CLOSED", "the time to rate this job is over", job_id=job.job_id)
-    if _stars_of(state, job.job_id, rating.rater, command.past) is not None:
+    if _stars_of(state, job.job_id, rating.rater, context.past) is not None:
         raise WrongState("ALREADY_RATED", "you have already rated this job", job_id=job.job_id)
-    other_stars = _stars_of(state, job.job_id, COURIER if by_client else CLIENT, command.past)
+    other_stars = _stars_of(state, job.job_id, COURIER if by_client else CLIENT, context.past)
     rating.rated_id = job.courier_id if by_client else job.client_id
     rating.rate_time.CopyFrom(timestamp(now_us))
     rating.policy_version = state.policy.version
@@ -55,16 +65,16 @@ def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Dra
     rating.score_before = rating.score_after = book.score(rating.rated_id, now_s, rules)
     if exclusion_ is None:
         rating.score_after = book.score_with_rating(rating.rated_id, rating.counted_stars, now_s, rules)
-    event = drafts.add(job_rated=events_pb.JobRated(rating=rating))
+    event = context.add(job_rated=events_pb.JobRated(rating=rating))
     drafted = event.job_rated.rating
-    drafted.decision_id = drafts.new_id("rating", event)
+    drafted.decision_id = context.new_id("rating", event)
     if exclusion_ is not None:
         drafted.cause = named_value(policy_pb.ExclusionCause, exclusion_.cause.name)
         drafted.why.CopyFrom(_reason(exclusion_))
         if exclusion_.cause in FLAGGED:
             open_review(
                 state,
-                drafts,
+                context,
                 now_us,
                 transparency_pb.Review(
                     kind=transparency_pb.REVIEW_KIND_RATING,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.complete import complete
 from dispatcher.core.times import span, timestamp
 from dispatcher.languages import ENGLISH, N_, Language, quantities
@@ -88,8 +87,7 @@ def change_standing_by_human(state: MarketState, change: rating_pb.StandingChang
     restricted = change.after in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
     if restricted and courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE and not courier.closing:
         reason = "a human restricted or ended the account"
-        leave = commands.GoOffline(courier_id=courier.courier_id, reason=reason, fault=job_pb.FAULT_PLATFORM)
-        couriers.go_offline(state, leave, now_us, drafts)
+        couriers.take_offline(state, courier.courier_id, reason, job_pb.FAULT_PLATFORM, drafts)
     return decision_id
 
 

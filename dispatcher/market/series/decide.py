@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from datetime import date, timedelta
 from itertools import takewhile
 
-from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.ids import derived_id
@@ -20,11 +19,13 @@ from dispatcher.market.shared.client_limits import limits_of
 from dispatcher.market.shared.job_checks import PAST_PICKUP_US
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.series import place_us
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
 
 # --- Commands of clients
 
@@ -33,37 +34,41 @@ from gig.v1 import types_pb2 as types_pb
 HORIZON_DAYS = 366
 
 
-def create(state: MarketState, command: commands.CreateSeries, now_us: int, drafts: Drafts) -> str:
+@decides(CreateSeriesRequest)
+def create(state: MarketState, request: CreateSeriesRequest, context: Context) -> str:
     """Create a series. Refuse it if the market would refuse its first job."""
-    active = sum(not series.HasField("end_time") for series in state.series.of_client(command.client_id))
-    if active >= (limit := limits_of(state, command.client_id).series):
+    now_us = context.now_us
+    active = sum(not series.HasField("end_time") for series in state.series.of_client(request.client_id))
+    if active >= (limit := limits_of(state, request.client_id).series):
         text = (
             f"you have {active} series, and at most {limit} are possible: end one of them first, or ask an operator to "
-            f"raise the limit series of {command.client_id} at the desk"
+            f"raise the limit series of {request.client_id} at the desk"
         )
-        raise WrongState("TOO_MANY_SERIES", text, client_id=command.client_id)
+        raise WrongState("TOO_MANY_SERIES", text, client_id=request.client_id)
     series = series_pb.JobSeries(
-        series_id=command.series_id,
-        client_id=command.client_id,
-        spec=command.spec,
-        recurrence=command.recurrence,
+        series_id=context.item_id,
+        client_id=request.client_id,
+        spec=request.spec,
+        recurrence=request.recurrence,
         create_time=timestamp(now_us),
     )
     series.recurrence.time_zone = series.recurrence.time_zone or state.time_zone.key
     _plan(state, _checked_agenda(series, now_us, now_us, "must not be in the past"), now_us)
-    drafts.add(series_created=events_pb.SeriesCreated(series=series))
-    return command.series_id
+    context.add(series_created=events_pb.SeriesCreated(series=series))
+    return context.item_id
 
 
-def change(state: MarketState, command: commands.ChangeSeries, now_us: int, drafts: Drafts) -> str:
+@decides(ChangeSeriesRequest)
+def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -> str:
     """Change the jobs of a series that are not placed yet. Its used pickups and skipped dates stay."""
-    before = _active_series(state, command.series_id, command.client_id)
+    now_us = context.now_us
+    before = _active_series(state, request.series_id, request.client_id)
     series = copied(before)
     Agenda(series).use_until(now_us)
     if (overdue_us := micros(series.next_times[0])) < now_us:
         _miss(series, overdue_us, _outage(state, now_us))
-    series.spec.CopyFrom(command.spec)
-    series.recurrence.CopyFrom(command.recurrence)
+    series.spec.CopyFrom(request.spec)
+    series.recurrence.CopyFrom(request.recurrence)
     series.recurrence.time_zone = series.recurrence.time_zone or before.recurrence.time_zone
     agenda = _checked_agenda(series, now_us, 0, "must not be before 1970")
     old, new = before.recurrence, series.recurrence
@@ -72,31 +77,33 @@ def change(state: MarketState, command: commands.ChangeSeries, now_us: int, draf
     _skip(agenda, () if is_same else old.skipped_dates, now_us)
     agenda.reopen(now_us, has_other_places=_positions(before.spec) != _positions(series.spec))
     _plan(state, agenda, now_us)
-    drafts.add(series_changed=events_pb.SeriesChanged(series=series))
-    return command.series_id
+    context.add(series_changed=events_pb.SeriesChanged(series=series))
+    return request.series_id
 
 
-def skip_date(state: MarketState, command: commands.SkipSeriesDate, now_us: int, drafts: Drafts) -> str:
+@decides(SkipSeriesDateRequest)
+def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Context) -> str:
     """Skip the jobs of one date that are not placed yet."""
-    series = copied(_active_series(state, command.series_id, command.client_id))
+    series = copied(_active_series(state, request.series_id, request.client_id))
     agenda = Agenda(series)
-    today = agenda.pickups.date_of(now_us)
-    day = _date_to_skip("date", command.date, today)
+    today = agenda.pickups.date_of(context.now_us)
+    day = _date_to_skip("date", request.date, today)
     if day < today or day not in takewhile(lambda one: one <= day, map(agenda.pickups.date_of, agenda.upcoming())):
-        text = f"the series has no job to place on {command.date}: cancel the job if it is already placed"
+        text = f"the series has no job to place on {request.date}: cancel the job if it is already placed"
         raise WrongState("NOTHING_TO_SKIP", text, series_id=series.series_id)
-    _skip(agenda, [command.date], now_us)
-    set_next(series, agenda.next_times(), now_us)
-    drafts.add(series_changed=events_pb.SeriesChanged(series=series, skipped_date=command.date))
-    return command.series_id
+    _skip(agenda, [request.date], context.now_us)
+    set_next(series, agenda.next_times(), context.now_us)
+    context.add(series_changed=events_pb.SeriesChanged(series=series, skipped_date=request.date))
+    return request.series_id
 
 
-def end(state: MarketState, command: commands.EndSeries, now_us: int, drafts: Drafts) -> str:
+@decides(EndSeriesRequest)
+def end(state: MarketState, request: EndSeriesRequest, context: Context) -> str:
     """End a series. Jobs that are already placed stay."""
-    series = copied(_active_series(state, command.series_id, command.client_id))
-    set_next(series, (), now_us)
-    drafts.add(series_ended=events_pb.SeriesEnded(series=series))
-    return command.series_id
+    series = copied(_active_series(state, request.series_id, request.client_id))
+    set_next(series, (), context.now_us)
+    context.add(series_ended=events_pb.SeriesEnded(series=series))
+    return request.series_id
 
 
 def set_next(series: series_pb.JobSeries, next_us: Sequence[int], now_us: int) -> None:
@@ -167,8 +174,7 @@ def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
         raise InvalidField(FIELD, text, "NO_PICKUP")
     set_next(series, next_us, now_us)
     placed_us = max(now_us, place_us(series, state.policy) or 0)
-    first = commands.PlaceJob(job_id="", client_id=series.client_id, spec=agenda.pickups.job_at(next_us[0]))
-    jobs.place(state, first, placed_us, Drafts(state, placed_us))
+    jobs.place_new(state, "", series.client_id, agenda.pickups.job_at(next_us[0]), Drafts(state, placed_us))
 
 
 # --- Jobs that are due
@@ -196,7 +202,7 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
             reason = _outage(state, now_us)  # one entry stands for all pickups of an outage
             agenda.use_until(now_us - PAST_PICKUP_US)
         else:
-            job_id, reason = _place(state, series, agenda.pickups.job_at(pickup_us), now_us, drafts)
+            job_id, reason = _place(state, series, agenda.pickups.job_at(pickup_us), drafts)
             agenda.use(pickup_us, job_id)
         later = agenda.next_times()
     except InvalidField as error:
@@ -217,19 +223,16 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
     return series
 
 
-def _place(
-    state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, now_us: int, drafts: Drafts
-) -> tuple[str, str]:
+def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, drafts: Drafts) -> tuple[str, str]:
     """Draft the job of a pickup. Return its id and "", or "" and the reason why the market refuses it."""
     first = len(drafts.events)
     # The pickup time cannot identify the job, because a cancelled job can be placed again.
     job_id = derived_id(state.market_id, state.secret, "series", series.series_id, str(state.sequence + first))
     try:
-        jobs.place(state, commands.PlaceJob(job_id=job_id, client_id=series.client_id, spec=spec), now_us, drafts)
+        jobs.place_new(state, job_id, series.client_id, spec, drafts).series_id = series.series_id
     except DispatchError as error:
         del drafts.events[first:]
         return "", error.message
-    drafts.events[first].job_placed.job.series_id = series.series_id
     return job_id, ""
 
 

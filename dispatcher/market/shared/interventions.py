@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Protocol
 
-from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField
 from dispatcher.languages.reasons import sentence
 from dispatcher.market.state.drafts import Drafts
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.types_pb2 import Reason
 
 OPERATOR_DECIDED = Reason(code=types_pb.REASON_CODE_OPERATOR_DECIDED)
@@ -21,16 +21,30 @@ BY_OPERATOR = sentence(OPERATOR_DECIDED)
 AGREED_WITH_OPERATOR = Reason(code=types_pb.REASON_CODE_AGREED_WITH_OPERATOR)
 
 
-def check_reason(command: commands.Intervention) -> None:
+class ByOperator(Protocol):
+    """A request of an operator. ``reason``: for the log and for the people concerned."""
+
+    operator_id: str
+    reason: str
+
+
+def required(request: InterveneRequest, field: str) -> Any:
+    """Return the details that a kind of intervention needs. Raise InvalidField if the request lacks them."""
+    if not request.HasField(field):
+        raise InvalidField(field, "is required for this kind of intervention")
+    return getattr(request, field)
+
+
+def check_reason(request: ByOperator) -> None:
     """Raise InvalidField if the reason is blank."""
-    if not command.reason.strip():
+    if not request.reason.strip():
         raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
 
 
 def record(
     drafts: Drafts,
     kind: pb.InterventionKind,
-    command: commands.Intervention,
+    request: ByOperator,
     postings: types_pb.Postings | None = None,
     **about: Any,
 ) -> str:
@@ -38,11 +52,11 @@ def record(
 
     ``about``: fields of pb.Intervention. Raise InvalidField if the reason is blank.
     """
-    check_reason(command)
-    intervention = pb.Intervention(kind=kind, reason=command.reason, **about)
+    check_reason(request)
+    intervention = pb.Intervention(kind=kind, reason=request.reason, **about)
     event = drafts.add(
         operator_acted=events_pb.OperatorActed(
-            operator_id=command.operator_id, intervention=intervention, postings=postings
+            operator_id=request.operator_id, intervention=intervention, postings=postings
         )
     )
     event.operator_acted.decision_id = drafts.new_id("intervention", event)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from dispatcher.core import commands
-from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.errors import InvalidField, NotInMemory, NotYours, WrongState
 from dispatcher.core.formatting import moment_text, plural, time_text
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.job_model import lifecycle
@@ -79,12 +79,12 @@ def job_aboard(state: MarketState, job_id: str, courier_id: str, what: str) -> j
 
 
 def ended_job(state: MarketState, job_id: str, past: commands.PastJob | None) -> job_pb.Job:
-    """Return a job from memory, or from the tables (``past``). Raise NotFound."""
+    """Return a job from memory, or from the tables (``past``). Raise NotInMemory."""
     job = state.jobs.get(job_id)
     if job is not None:
         return job
     if past is None:
-        raise NotFound("job", job_id)
+        raise NotInMemory(job_id)
     return past.job
 
 

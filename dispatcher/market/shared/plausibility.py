@@ -24,6 +24,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
 
 ARRIVED, PICKED_UP, COMPLETED, NO_SHOW, FAILED = (
     courier_pb.PROGRESS_STEP_ARRIVED,
@@ -79,14 +80,13 @@ _FACT_TEXTS = complete(
 
 
 def facts(
-    state: MarketState, job: job_pb.Job, command: commands.ReportProgress, at_us: int
+    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, seen: commands.SeenAt | None, at_us: int
 ) -> list[pb.ImplausibleFact]:
     """Return a fact for each plausibility bound that a report exceeds.
 
-    ``job``: the job before the report. ``at_us``: when the step happened; the newest position may be later.
+    ``job``: the job before the report. ``at_us``: when the step happened; ``seen``, the newest position, may be later.
     """
-    bounds, seen = state.job_rules.plausibility, command.seen
-    step, number = command.progress.step, command.progress.stop
+    bounds, step, number = state.job_rules.plausibility, progress.step, progress.stop
     if bounds is None or step == FAILED:
         return []
     job_id, courier = job.job_id, state.courier_index[job.courier_id]
@@ -121,7 +121,7 @@ def _exceeded(
 
 def flag_progress(
     state: MarketState,
-    command: commands.ReportProgress,
+    request: ReportProgressRequest,
     found: list[pb.ImplausibleFact],
     now_us: int,
     drafts: Drafts,
@@ -131,14 +131,14 @@ def flag_progress(
     ``found``: the bounds that it exceeds. Later flags are added to the open review of the courier's flags while its
     text is not full.
     """
-    progress = command.progress
+    progress = request.progress
     flag = pb.ProgressFlag(
-        courier_id=command.courier_id, job_id=progress.job_id, step=progress.step, stop=progress.stop, facts=found
+        courier_id=request.courier_id, job_id=progress.job_id, step=progress.step, stop=progress.stop, facts=found
     )
     body, flag_review = draft_flag(state, flag, drafts)
     if _is_interrupted(flag):
         flag_review.statement += " To pay for the work, overturn this flag with a compensation."
-    review = _shared_review(state, command.courier_id)
+    review = _shared_review(state, request.courier_id)
     if review is None or not fits_statement(review, flag_review.statement):
         body.review_id = open_review(state, drafts, now_us, flag_review).review_id
         return
@@ -146,7 +146,7 @@ def flag_progress(
     drafts.add(
         review_statement_added=events_pb.ReviewStatementAdded(
             review_id=review.review_id,
-            person_id=command.courier_id,
+            person_id=request.courier_id,
             statement=flag_review.statement,
             party_ids=sorted(parties(state, flag_review)),
         )

@@ -7,17 +7,19 @@ from collections import Counter
 from dispatcher.core import commands
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.zone_queue import QueuePlace
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 
 
-def observe(state: MarketState, command: commands.ObserveQueues, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+@decides(commands.ObserveQueues)
+def observe(state: MarketState, request: commands.ObserveQueues, context: Context) -> str:
     """Let free couriers join the queue of the zone that they are in, and remove couriers who have left it."""
     names, member_of = state.zones.queue_names, state.queue_zone_of
-    changes = _QueueChanges(state, drafts)
-    for number, zone in zip(command.numbers.tolist(), command.zones.tolist(), strict=True):
+    changes = _QueueChanges(state, context)
+    for number, zone in zip(request.numbers.tolist(), request.zones.tolist(), strict=True):
         courier_id = state.columns.ids[number]
         present, member = names[zone] if zone >= 0 else "", member_of.get(courier_id, "")
         if member and member == present:

@@ -9,7 +9,7 @@ from datetime import UTC
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
-from dispatcher.core.commands import Request, SeenAt, idempotency_key
+from dispatcher.core.commands import Identity, SeenAt, idempotency_key
 from dispatcher.core.errors import NotFound, RequestReused, WrongState
 from dispatcher.core.ids import erased_call_key
 from dispatcher.core.medians import NestedMedians
@@ -296,7 +296,7 @@ class MarketState:
             return PositionDelta.none()
         return PositionDelta.of_one(self.courier_index[courier_id], seen.latitude, seen.longitude)
 
-    def earlier_request(self, request: Request) -> KeptRequest | None:
+    def earlier_request(self, request: Identity) -> KeptRequest | None:
         """Return the earlier call that this one repeats, or None.
 
         Raise RequestReused if the content differs, and WrongState if the caller has been erased since that call.

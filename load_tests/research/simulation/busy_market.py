@@ -10,6 +10,7 @@ import numpy as np
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.times import SECOND
@@ -26,6 +27,10 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from matching.solve.round import solve
 
 # A Friday, 18:00 UTC.
@@ -102,7 +107,7 @@ class BusyMarket:
         for event in events:
             self._react_to(event)
 
-    def _execute(self, command: commands.Command) -> bool:
+    def _execute(self, command: Command) -> bool:
         """Execute a command, and return whether the market accepted it."""
         try:
             self._apply(self._market.decide(command, self.now))
@@ -121,14 +126,14 @@ class BusyMarket:
             latitude, longitude = self._positions[number + 1].tolist()
             position = types_pb.Position(latitude=latitude, longitude=longitude)
             online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=vehicle), position=position)
-            if self._execute(commands.GoOnline(courier_id=courier_id, online=online)) and self._happens(LEAVES):
+            if self._execute(Command(GoOnlineRequest(courier_id=courier_id, online=online))) and self._happens(LEAVES):
                 self._after(float(self._rng.uniform(0.3, 0.9)) * self.hours * 3600, self._leave(courier_id, number))
 
         return act
 
     def _leave(self, courier_id: str, number: int) -> Act:
         def act() -> None:
-            self._execute(commands.GoOffline(courier_id=courier_id, reason="home"))
+            self._execute(Command(GoOfflineRequest(courier_id=courier_id, offline={"reason": "home"})))
             if self._happens(0.5):
                 self._after(1800.0, self._online(courier_id, number))
 
@@ -157,18 +162,18 @@ class BusyMarket:
             spec = job_pb.JobSpec(kind=kind, pickup=self._place(), dropoff=self._place())
             client_id = f"client-{int(self._rng.integers(0, 5000))}"
             if self._happens(QUOTES):
-                self._execute(commands.QuoteJob(job_id=job_id, client_id=client_id, spec=spec))
+                self._execute(Command(QuoteJobRequest(client_id=client_id, spec=spec), item_id=job_id))
                 self._after(20.0, lambda: self._accept_quote(job_id, client_id))
             else:
-                self._execute(commands.PlaceJob(job_id=job_id, client_id=client_id, spec=spec))
+                self._execute(Command(PlaceJobRequest(client_id=client_id, spec=spec), item_id=job_id))
             if self._happens(CANCELS):
-                cancel = commands.CancelJob(job_id=job_id, client_id=client_id)
+                cancel = Command(CancelJobRequest(job_id=job_id, client_id=client_id))
                 self._after(float(self._rng.uniform(30, 400)), lambda: self._execute(cancel))
 
         return act
 
     def _accept_quote(self, job_id: str, client_id: str) -> None:
-        self._execute(commands.AcceptQuote(quote_id=job_id, client_id=client_id))
+        self._execute(Command(PlaceJobRequest(quote_id=job_id, client_id=client_id)))
 
     def _round(self) -> None:
         """Run the due background work and a matching round, both with the same positions."""
@@ -203,7 +208,7 @@ class BusyMarket:
             return
         choice = courier_pb.ANSWER_DECLINE if drawn < IGNORES + DECLINES else courier_pb.ANSWER_ACCEPT
         answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=choice)
-        command = commands.AnswerOffer(courier_id=offer.courier_id, answer=answer)
+        command = Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer))
         self._after(float(self._rng.uniform(1, 12)), lambda: self._execute(command))
 
     def _drive(self, answered: events_pb.OfferAnswered) -> None:
@@ -226,7 +231,7 @@ class BusyMarket:
 
         def act() -> None:
             progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{name}")
-            if self._execute(commands.ReportProgress(courier_id=courier_id, progress=progress)):
+            if self._execute(Command(ReportProgressRequest(courier_id=courier_id, progress=progress))):
                 if rest:
                     self._step(job_id, courier_id, rest, number, dropoff)
                 elif name == "COMPLETED":
@@ -244,22 +249,24 @@ class BusyMarket:
         if self._happens(COURIER_RATES):
             self._after(float(self._rng.uniform(5, 60)), lambda: self._rate(job_id, job_pb.ACTOR_COURIER, courier_id))
         if self._happens(TIPS):
-            tip = commands.AddTip(job_id=job_id, client_id=client_id, minor_units=100)
+            tip = Command(AddTipRequest(job_id=job_id, client_id=client_id, minor_units=100))
             self._after(30.0, lambda: self._execute(tip))
 
     def _rate(self, job_id: str, rater: job_pb.Actor, rater_id: str) -> None:
         stars = int(self._rng.choice(5, p=STARS)) + 1
         tag = str(self._rng.choice(TAGS)) if stars < 4 else ""
-        given = rating_pb.Rating(job_id=job_id, rater=rater, rater_id=rater_id, stars=stars, tags=[tag] if tag else [])
+        given = rating_pb.RateJobRequest(
+            job_id=job_id, rater=rater, rater_id=rater_id, stars=stars, tags=[tag] if tag else []
+        )
         before = len(self.log)
-        if not self._execute(commands.RateJob(rating=given)) or rater != job_pb.ACTOR_CLIENT or stars > 2:
+        if not self._execute(Command(given)) or rater != job_pb.ACTOR_CLIENT or stars > 2:
             return
         event = next((event for event in self.log[before:] if event.HasField("job_rated")), None)
         if event is not None and not event.job_rated.rating.cause and self._happens(CONTESTS):
             rating, in_force = event.job_rated.rating, queries.policy(self._market)
             decision = explain(event, rating.decision_id, rating.rated_id, in_force)
-            contest = commands.ContestDecision(
-                person_id=rating.rated_id, decision=decision, statement="it went as agreed"
+            contest = Command(
+                commands.ContestDecision(person_id=rating.rated_id, decision=decision, statement="it went as agreed")
             )
             self._after(60.0, lambda: self._execute(contest))
 
@@ -267,19 +274,23 @@ class BusyMarket:
         """Let a reviewer claim the most urgent review and decide it a little later."""
         reviewer = str(self._rng.choice(REVIEWERS))
         before = len(self.log)
-        if not self._execute(commands.ClaimReview(reviewer_id=reviewer, review_id="")):
+        if not self._execute(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=""))):
             return
         claimed = next(event.review_claimed for event in self.log[before:] if event.HasField("review_claimed"))
         review = queries.reviews(self._market)[claimed.review_id]
         overturned = self._happens(OVERTURNS)
         standing = review.kind == transparency_pb.REVIEW_KIND_STANDING and not overturned
         level = policy_pb.STANDING_LEVEL_RESTRICTED if self._happens(0.5) else policy_pb.STANDING_LEVEL_WATCH
-        decision = commands.DecideReview(
-            reviewer_id=reviewer,
-            review_id=claimed.review_id,
-            outcome=transparency_pb.REVIEW_OUTCOME_OVERTURNED if overturned else transparency_pb.REVIEW_OUTCOME_UPHELD,
-            reason="compared the statement with the job's times",
-            level=level if standing else policy_pb.STANDING_LEVEL_UNSPECIFIED,
+        decision = Command(
+            DecideReviewRequest(
+                reviewer_id=reviewer,
+                review_id=claimed.review_id,
+                outcome=transparency_pb.REVIEW_OUTCOME_OVERTURNED
+                if overturned
+                else transparency_pb.REVIEW_OUTCOME_UPHELD,
+                reason="compared the statement with the job's times",
+                level=level if standing else policy_pb.STANDING_LEVEL_UNSPECIFIED,
+            )
         )
         self._after(float(self._rng.uniform(5, 120)), lambda: self._execute(decision))
 
@@ -287,4 +298,4 @@ class BusyMarket:
         changed = policy.load("city")
         for tariff in changed.pays:
             tariff.base, tariff.per_minute = tariff.base + 60, tariff.per_minute - 6
-        self._execute(commands.SetPolicy(policy=changed, operator_id="olu"))
+        self._execute(Command(SetPolicyRequest(policy=changed, operator_id="olu")))

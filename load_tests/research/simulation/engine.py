@@ -9,6 +9,7 @@ from enum import IntEnum
 from time import perf_counter
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError, WrongState
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.plugins import Plugin
@@ -20,6 +21,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, ConfirmReservationRequest
 from matching.solve.assignment import Assignment
 from matching.solve.round import solve
 from services.runtime.progress import ProgressCallback, ignore_progress
@@ -152,7 +154,7 @@ class Simulation:
         self.market.apply(events)
         self._sink(events)
 
-    def decide(self, command: commands.Command, now: int) -> None:
+    def decide(self, command: Command, now: int) -> None:
         """Carry out a command. Raises DispatchError if the market refuses it."""
         self.apply(self.market.decide(command, now))
 
@@ -198,7 +200,7 @@ class Simulation:
     def answer(self, offer: offer_pb.Offer, now: int) -> None:
         """Answer an offer that was just made."""
         answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        self.decide(commands.AnswerOffer(courier_id=offer.courier_id, answer=answer), now)
+        self.decide(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
         self.drive(offer, now)
 
     def _keep_reservations(self, decided: list[events_pb.Event], now: int) -> None:
@@ -207,11 +209,11 @@ class Simulation:
             if event.HasField("reservation_offered"):
                 offer = event.reservation_offered.offer
                 answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-                self.decide(commands.AnswerOffer(courier_id=offer.courier_id, answer=answer), now)
+                self.decide(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
             elif event.HasField("confirmation_requested"):
                 body = event.confirmation_requested
                 with suppress(WrongState):  # the courier's shift has ended
-                    self.decide(commands.ConfirmReservation(courier_id=body.courier_id, job_id=body.job_id), now)
+                    self.decide(Command(ConfirmReservationRequest(courier_id=body.courier_id, job_id=body.job_id)), now)
             elif event.HasField("offer_made"):
                 self.begin_reserved(event.offer_made.offer, now)
 
@@ -222,5 +224,5 @@ class Simulation:
     def _expire_remaining_jobs(self) -> None:
         """Expire the requests that found no courier, so that every job reaches a final state."""
         while (due := self.market.next_due()) is not None:
-            self.decide(commands.CheckDue(), due)
-        self.decide(commands.CheckDue(ends_waiting=True), self.market.time_us)
+            self.decide(Command(commands.CheckDue()), due)
+        self.decide(Command(commands.CheckDue(ends_waiting=True)), self.market.time_us)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NoCaller
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, timestamp
@@ -47,20 +48,26 @@ def devices_of(served: ServedMarket, person_id: str) -> list[pb.Device]:
 
 
 async def sign_out(
-    served: ServedMarket, person_id: str, device_id: str, operator_id: str = "", request: commands.Request | None = None
+    served: ServedMarket,
+    person_id: str,
+    device_id: str,
+    operator_id: str = "",
+    identity: commands.Identity | None = None,
 ) -> list[pb.Device]:
     """Sign out a device, or without ``device_id`` a person. Return the known devices that have ended."""
     before, now_us = devices_of(served, person_id), wall_us()
     ending = (one for one in before if device_id in ("", one.device_id))
     ahead = {one.device_id: micros(one.sign_in_time) for one in ending if micros(one.sign_in_time) > now_us}
-    command = commands.SignOut(
-        request=request,
-        operator_id=operator_id,
-        person_id=person_id,
-        device_id=device_id,
-        wall_us=now_us,
-        ahead_ids=tuple(ahead),
-        ahead_us=max(ahead.values(), default=0),
+    command = Command(
+        commands.SignOut(
+            operator_id=operator_id,
+            person_id=person_id,
+            device_id=device_id,
+            wall_us=now_us,
+            ahead_ids=tuple(ahead),
+            ahead_us=max(ahead.values(), default=0),
+        ),
+        identity=identity,
     )
     await served.submit(command, lambda _market: served.sign_outs.end_streams(person_id))
     left = {one.device_id for one in devices_of(served, person_id)}
@@ -86,12 +93,14 @@ async def _renew(served: ServedMarket, token: str, attempt: str) -> bus_pb.Sessi
     device_id = device_of(token)
     keys = await served.read(lambda market: (market.derived_key("next", token, attempt), market.derived_key(CHECK_KEY)))
     successor = device_tokens.make(TOKEN, device_id, *keys)
-    command = commands.RenewToken(
-        device_id=device_id,
-        token_hash=hash_of(token),
-        next_hash=hash_of(successor),
-        wall_us=wall_us(),
-        is_code=token.startswith(CODE),
+    command = Command(
+        commands.RenewToken(
+            device_id=device_id,
+            token_hash=hash_of(token),
+            next_hash=hash_of(successor),
+            wall_us=wall_us(),
+            is_code=token.startswith(CODE),
+        )
     )
     session = await served.submit(command, lambda market: _session(market, successor))
     # After a lost response, the device may come back when the successor has expired too.

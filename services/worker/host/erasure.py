@@ -9,6 +9,8 @@ from contextlib import asynccontextmanager, contextmanager
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, MarketUnavailable, WrongState
 from dispatcher.core.ids import PSEUDONYM
+from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1.oversight_service_pb2 import SetBlockRequest
 from services.runtime.logs import redact_error
 from services.worker.host.memory import Memory
 from services.worker.host.readiness import Readiness
@@ -40,14 +42,14 @@ class ErasureGuard:
 
         The market itself accepts pseudonyms, because replays of a log repeat what erased people did.
         """
-        actor = commands.actor_of(command)
+        actor, request = command.author, command.request
         for name in (actor, _addressee(command)):
             if PSEUDONYM.fullmatch(name):
                 text = f"{name!r} is the pseudonym of an erased person: you can only read its records"
                 raise WrongState("PERSON_ERASED", text, person_id=name)
-        if isinstance(command, commands.InvitePerson | commands.SignOut) and command.person_id in self.people:
-            actor = command.person_id  # the event would name them
-        if actor in self.people and not isinstance(command, commands.ErasePerson):
+        if isinstance(request, commands.InvitePerson | commands.SignOut) and request.person_id in self.people:
+            actor = request.person_id  # the event would name them
+        if actor in self.people and not isinstance(request, commands.ErasePerson):
             text = "this person is being erased: commands are refused until the erasure ends"
             raise WrongState("BEING_ERASED", text)
 
@@ -79,8 +81,9 @@ class ErasureGuard:
 
 def _addressee(command: commands.Command) -> str:
     """Return the courier or the account that a command is for, or an empty string."""
-    if isinstance(command, commands.AssignJob | commands.ReassignJob | commands.HandOverJob):
-        return command.assignment.courier_id
-    if isinstance(command, commands.SetBlock) and not command.blocked:
+    request = command.request
+    if isinstance(request, InterveneRequest):
+        return command.item_id if PSEUDONYM.fullmatch(command.item_id) else request.assignment.courier_id
+    if isinstance(request, SetBlockRequest) and not request.blocked:
         return ""  # a block outlives an erasure, so an operator can lift it
-    return command.subject_id if isinstance(command, commands.OpenReview) else getattr(command, "courier_id", "")
+    return getattr(request, "subject_id", "") or getattr(request, "courier_id", "")

@@ -15,6 +15,7 @@ from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import descriptor_of, fields_below
 from dispatcher.core.money import digits_of
 from dispatcher.explain import privacy
@@ -160,11 +161,13 @@ async def record_accesses(served: ServedMarket, call: Call[Any], response: Messa
     if people and people != [EVERYBODY]:
         people = await _without_erased(served, people)
     if people:
-        command = commands.RecordAccess(
-            reader_id=call.caller.person_id,
-            role=call.caller.role,
-            method=call.method,
-            subject_ids=tuple(person_id for person_id in people if person_id != EVERYBODY),
+        command = Command(
+            commands.RecordAccess(
+                reader_id=call.caller.person_id,
+                role=call.caller.role,
+                method=call.method,
+                subject_ids=tuple(person_id for person_id in people if person_id != EVERYBODY),
+            )
         )
         await served.submit(command, lambda _market: None)
 

@@ -7,21 +7,34 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from time import monotonic
 from typing import TypeVar
 
 import asyncpg
 
-from dispatcher.core import commands
-from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, NotApplied, WrongState
+from dispatcher.core.commands import Command, Kind, PastJob
+from dispatcher.core.errors import (
+    DispatchError,
+    Exhausted,
+    MarketUnavailable,
+    NotApplied,
+    NotFound,
+    NotInMemory,
+    WrongState,
+)
+from dispatcher.core.messages import copied
+from dispatcher.log import lookups
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
 from dispatcher.market.jobs.proofs import WRONG_CODE
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
 from services.runtime.clock import MarketClock
 from services.worker.failures import BackOff, Failures, Loop
 from services.worker.host.applied_event import applied
@@ -84,9 +97,8 @@ class WrongCodes:
 class ServedMarket:
     """The interface of a served market: submit a command, read the market, and query its tables.
 
-    ``memory``: returns the market that is in memory now. ``past_jobs``: a lock to hold while reading a job from the
-    tables and submitting a change to it. Such a job may no longer be in memory. ``settlements``: a lock to hold
-    while settling an account or a month, so that no amount is settled twice.
+    ``memory``: returns the market that is in memory now. ``settlements``: a lock to hold while settling an account or
+    a month, so that no amount is settled twice.
     """
 
     def __init__(
@@ -103,13 +115,13 @@ class ServedMarket:
     ) -> None:
         self.market_id, self.database = database.store.market_id, database
         self.clock, self.positions, self.routes = clock, positions, routes
-        self.past_jobs, self.settlements = asyncio.Lock(), asyncio.Lock()
+        self._past_jobs, self.settlements = asyncio.Lock(), asyncio.Lock()
         self._memory, self._readiness, self._eraser = memory, readiness, eraser
         self._failures, self._activity = failures, activity
         self._wrong_codes = WrongCodes()
         self.sign_outs = SignOuts(self._readable_market)
         # The incident and the back-off of commands that recently could not be applied, by person and kind of command.
-        self._paused: dict[tuple[int, type], tuple[str, BackOff]] = {}
+        self._paused: dict[tuple[int, Kind], tuple[str, BackOff]] = {}
 
     @property
     def market(self) -> Market:
@@ -139,20 +151,62 @@ class ServedMarket:
         self._readiness.check_readable()
         return self.market
 
-    async def submit(self, command: commands.Command, view: Callable[[Market], T]) -> T:
+    async def submit(self, command: Command, view: Callable[[Market], T]) -> T:
         """Decide and apply a command, evaluate ``view(market)``, and return the result once the events are durable.
 
         A repeated request changes nothing and returns a view of the present market. Raises the DispatchError that
         refuses the command, MarketUnavailable, and Exhausted after too many wrong codes for a job.
         """
-        carry_out = partial(self._carry_out, command, view)
-        caller_id = "" if command.request is None else command.request.caller_id
-        if isinstance(command, commands.ReportProgress) and command.progress.code:
-            with self._wrong_codes.attempt(command.courier_id, command.progress.job_id):
-                return await self.routes.with_answers(carry_out, caller_id)
-        return await self.routes.with_answers(carry_out, caller_id)
+        request = command.request
+        if isinstance(request, ReportProgressRequest) and request.progress.code:
+            with self._wrong_codes.attempt(request.courier_id, request.progress.job_id):
+                return await self._submit(view, command)
+        return await self.with_past_job(partial(self._submit, view), command)
 
-    async def _carry_out(self, command: commands.Command, view: Callable[[Market], T], may_wait: bool) -> T:
+    async def with_past_job(self, act: Callable[[Command], Awaitable[T]], command: Command) -> T:
+        """Return ``act(command)``. If the market no longer remembers the job, act again with the job from the tables.
+
+        Such commands take turns, so that each reads what the one before has written.
+        """
+        try:
+            return await act(command)
+        except NotInMemory as missing:
+            job_id = missing.job_id
+        async with self._past_jobs:
+            return await act(replace(command, past=await self.past_job(job_id)))
+
+    async def past_job(self, job_id: str) -> PastJob | None:
+        """Return a job with its ratings from the tables. Return None if it is still in memory, or does not exist."""
+        if job_id in queries.jobs(self.market):
+            return None
+        pool = await self.current_tables()
+        if (job := await lookups.get_job(pool, self.market_id, job_id)) is None:
+            return None
+        ratings = await lookups.ratings_of_job(pool, self.market_id, job_id)
+        stars = {side: rating.stars for side, rating in ratings.items()}
+        return PastJob(job=job, by_client=stars.get(job_pb.ACTOR_CLIENT), by_courier=stars.get(job_pb.ACTOR_COURIER))
+
+    async def job(self, job_id: str, add_to: Callable[[job_pb.Job], None] = lambda _job: None) -> job_pb.Job:
+        """Return a copy of a job, from memory or from the tables. Raises NotFound.
+
+        ``add_to``: adds live data to the copy of a job in memory, before any later event changes that data.
+        """
+
+        def view(market: Market) -> job_pb.Job | None:
+            if (job := queries.find_job(market, job_id)) is not None:
+                add_to(job := copied(job))
+            return job
+
+        job = await self.read(view) or await lookups.get_job(await self.current_tables(), self.market_id, job_id)
+        if job is None:
+            raise NotFound("job", job_id)
+        return job
+
+    async def _submit(self, view: Callable[[Market], T], command: Command) -> T:
+        caller_id = "" if command.identity is None else command.identity.caller_id
+        return await self.routes.with_answers(partial(self._carry_out, command, view), caller_id)
+
+    async def _carry_out(self, command: Command, view: Callable[[Market], T], may_wait: bool) -> T:
         await self._readiness.confirm()
         await self._readiness.wait_until_resumed()
         self._readiness.check()
@@ -174,7 +228,7 @@ class ServedMarket:
             raise refusal
         return result
 
-    def _apply_for(self, command: commands.Command, events: Sequence[events_pb.Event]) -> None:
+    def _apply_for(self, command: Command, events: Sequence[events_pb.Event]) -> None:
         try:
             self.apply_and_append(events)
         except NotApplied as failure:
@@ -196,7 +250,7 @@ class ServedMarket:
             lambda may_wait: self.read(lambda market: self.routes.decided(partial(view, market), may_wait))
         )
 
-    def preview(self, command: commands.Command) -> Sequence[events_pb.Event]:
+    def preview(self, command: Command) -> Sequence[events_pb.Event]:
         """Return the events that a command would cause now, or raise the error that refuses it. Changes nothing.
 
         If the command has preparations, return only the first of them.
@@ -249,12 +303,12 @@ class ServedMarket:
             self._activity.note_events()
             self.routes.count_prices(events)
 
-    def pause_left_s(self, command: commands.Command) -> float:
+    def pause_left_s(self, command: Command) -> float:
         """Return the wall seconds for which the person's commands of this kind are refused, or 0."""
         paused = self._paused.get(_author_of(command)) if self._paused else None
         return 0.0 if paused is None else paused[1].left_s(self._failures.wall_s())
 
-    def _pause_author(self, command: commands.Command, incident: str) -> None:
+    def _pause_author(self, command: Command, incident: str) -> None:
         """Refuse the person's commands of this kind for a while, because each failure reloads the market."""
         now_s, author = self._failures.wall_s(), _author_of(command)
         self._paused = {key: paused for key, paused in self._paused.items() if not paused[1].ended_long_ago(now_s)}
@@ -262,19 +316,20 @@ class ServedMarket:
         back_off.begin(now_s)
         self._paused[author] = incident, back_off
 
-    def _check_author(self, command: commands.Command) -> None:
+    def _check_author(self, command: Command) -> None:
         """Raise MarketUnavailable if the person's last command of this kind could not be applied a moment ago."""
         if left_s := self.pause_left_s(command):
             incident, _ = self._paused[_author_of(command)]
+            name = type(command.request).__name__.removesuffix("Request")
             raise MarketUnavailable(
                 "SET_ASIDE",
-                f"your last {type(command).__name__} could not be applied (incident {incident}); "
+                f"your last {name} could not be applied (incident {incident}); "
                 f"the next one is accepted in {left_s:.1f} s",
                 incident=incident,
                 retry_after_s=f"{left_s:.1f}",
             )
 
 
-def _author_of(command: commands.Command) -> tuple[int, type]:
+def _author_of(command: Command) -> tuple[int, Kind]:
     """Return a key for the person and the kind of a command. It holds a hash, so that no name outlives an erasure."""
-    return hash(commands.actor_of(command)), type(command)
+    return hash(command.author), command.kind

@@ -6,7 +6,8 @@ import secrets
 from dataclasses import replace
 
 from dispatcher.core import commands
-from dispatcher.core.ids import SECRET_BYTES, TOKEN_BYTES, id_of_token, keyed_hash
+from dispatcher.core.commands import Command
+from dispatcher.core.ids import SECRET_BYTES, keyed_hash
 from dispatcher.core.messages import copied
 from dispatcher.core.times import DAY_US, micros, span
 from dispatcher.market import Market, queries
@@ -20,6 +21,7 @@ from services.worker.host import devices
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.host.sign_outs import wall_us
+from services.worker.methods.writes import random_id
 
 # How long a link works, unless the request says otherwise.
 LIFETIME_US = 3 * DAY_US
@@ -34,16 +36,18 @@ class AccessService:
     async def invite_person(self, call: Call[pb.InvitePersonRequest]) -> pb.InvitePersonResponse:
         """Return an invitation and its code. The edge adds the link."""
         request, identity, served, now_us = call.request, identity_of(call), self._served, wall_us()
-        device_id = id_of_token(served.market_id, secrets.token_bytes(TOKEN_BYTES))
-        command = commands.InvitePerson(
-            request=identity,
-            operator_id=request.operator_id,
-            person_id=request.person_id,
-            device_id=device_id,
-            roles=by_precedence(request.roles),
-            token_hash=device_tokens.hash_of(self._code(device_id)),
-            wall_us=now_us,
-            expire_us=now_us + (span(request.lifetime) or LIFETIME_US),
+        device_id = random_id(served.market_id)
+        command = Command(
+            commands.InvitePerson(
+                operator_id=request.operator_id,
+                person_id=request.person_id,
+                device_id=device_id,
+                roles=by_precedence(request.roles),
+                token_hash=device_tokens.hash_of(self._code(device_id)),
+                wall_us=now_us,
+                expire_us=now_us + (span(request.lifetime) or LIFETIME_US),
+            ),
+            identity=identity,
         )
 
         def view(market: Market) -> snapshot_pb.KeptDevice | None:
@@ -55,9 +59,9 @@ class AccessService:
             raise invitation_ended()
         code = self._code(kept.device.device_id)
         if (token_hash := device_tokens.hash_of(code)) != kept.token.token_hash:  # another process made the first code
-            again = replace(command, request=None, device_id=kept.device.device_id, token_hash=token_hash)
+            again = replace(command.request, device_id=kept.device.device_id, token_hash=token_hash)
             again = replace(again, expire_us=micros(kept.device.expire_time), replaces_code=True)
-            await served.submit(again, lambda _market: None)
+            await served.submit(Command(again), lambda _market: None)
         return pb.InvitePersonResponse(invitation=kept.device, code=code)
 
     async def list_devices(self, call: Call[pb.ListDevicesRequest]) -> pb.ListDevicesResponse:

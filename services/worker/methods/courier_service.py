@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
@@ -23,8 +24,9 @@ from services.calls.caller import COURIER
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
+from services.worker.methods.writes import command_of
 from services.worker.positions.intake import PendingBatch
-from services.worker.positions.positions import ClockReading, progress_command
+from services.worker.positions.positions import ClockReading
 from services.worker.positions.validation import Refused
 from services.worker.privacy.media_types import media_type_of
 from services.worker.streams.offer_stream import Connect, offer_stream
@@ -42,10 +44,9 @@ class CourierService:
 
     async def go_online(self, call: Call[pb.GoOnlineRequest]) -> pb.GoOnlineResponse:
         request = call.request
-        command = commands.GoOnline(request=identity_of(call), courier_id=request.courier_id, online=request.online)
+        command = command_of(self._served, call)
         positions = self._served.positions
         reading = ClockReading.from_message(request.online, self._served.clock.now())
-        self._record_contact(request.courier_id)
 
         def view(_market: Market) -> pb.GoOnlineResponse:
             # A new courier has no number until the command is applied.
@@ -57,17 +58,8 @@ class CourierService:
 
         return await self._served.submit(command, view)
 
-    async def go_offline(self, call: Call[pb.GoOfflineRequest]) -> pb.GoOfflineResponse:
-        request = call.request
-        command = commands.GoOffline(
-            request=identity_of(call), courier_id=request.courier_id, reason=request.offline.reason
-        )
-        return pb.GoOfflineResponse(courier=await self._courier_after(command, request.courier_id))
-
     async def answer_offer(self, call: Call[pb.AnswerOfferRequest]) -> pb.AnswerOfferResponse:
         courier_id, answer = call.request.courier_id, call.request.answer
-        courier_view = self._served.positions.courier_view
-        self._record_contact(courier_id)
 
         def view(market: Market) -> pb.AnswerOfferResponse:
             closed = queries.closed_offer(market, answer.offer_id)
@@ -75,66 +67,24 @@ class CourierService:
             jobs = [queries.job(market, job_id) for job_id in accepted if job_id in queries.jobs(market)]
             return pb.AnswerOfferResponse(
                 jobs=[job for job in jobs if courier_id in (job.courier_id, job.reservation.courier_id)],
-                courier=courier_view(courier_id),
+                courier=self._served.positions.courier_view(courier_id),
             )
 
-        seen = self._served.positions.seen(courier_id)
-        command = commands.AnswerOffer(request=identity_of(call), courier_id=courier_id, answer=answer, seen=seen)
-        return await self._served.submit(command, view)
-
-    async def confirm_reservation(self, call: Call[pb.ConfirmReservationRequest]) -> pb.ConfirmReservationResponse:
-        request = call.request
-        self._record_contact(request.courier_id)
-        command = commands.ConfirmReservation(
-            request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id
-        )
-        return await self._served.submit(
-            command, lambda market: pb.ConfirmReservationResponse(job=queries.find_job(market, request.job_id))
-        )
-
-    async def give_back_reservation(self, call: Call[pb.GiveBackReservationRequest]) -> pb.GiveBackReservationResponse:
-        request = call.request
-        self._record_contact(request.courier_id)
-        command = commands.GiveBackReservation(
-            request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id, reason=request.reason
-        )
-        return await self._served.submit(
-            command, lambda market: pb.GiveBackReservationResponse(job=queries.find_job(market, request.job_id))
-        )
-
-    async def answer_change(self, call: Call[pb.AnswerChangeRequest]) -> pb.AnswerChangeResponse:
-        courier_id, answer = call.request.courier_id, call.request.answer
-        positions = self._served.positions
-        self._record_contact(courier_id)
-        command = commands.AnswerChange(
-            request=identity_of(call), courier_id=courier_id, answer=answer, seen=positions.seen(courier_id)
-        )
-        return await self._served.submit(
-            command,
-            lambda market: pb.AnswerChangeResponse(
-                job=queries.find_job(market, answer.job_id), courier=positions.courier_view(courier_id)
-            ),
-        )
-
-    async def set_destination(self, call: Call[pb.SetDestinationRequest]) -> pb.SetDestinationResponse:
-        request = call.request
-        destination = request.destination if request.HasField("destination") else None
-        command = commands.SetDestination(
-            request=identity_of(call), courier_id=request.courier_id, destination=destination
-        )
-        return pb.SetDestinationResponse(courier=await self._courier_after(command, request.courier_id))
+        return await self._served.submit(command_of(self._served, call), view)
 
     async def request_advice(self, call: Call[pb.RequestAdviceRequest]) -> pb.RequestAdviceResponse:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)
         self._record_contact(courier_id)
         served.positions.intake.drain()
         moved = served.positions.moved(queries.online_couriers(served.market))
-        command = commands.RequestAdvice(
-            request=identity_of(call),
-            courier_id=courier_id,
-            numbers=moved.numbers,
-            latitude_e7=moved.latitude_e7,
-            longitude_e7=moved.longitude_e7,
+        command = Command(
+            commands.RequestAdvice(
+                courier_id=courier_id,
+                numbers=moved.numbers,
+                latitude_e7=moved.latitude_e7,
+                longitude_e7=moved.longitude_e7,
+            ),
+            identity=identity_of(call),
         )
 
         def view(market: Market) -> pb.RequestAdviceResponse:
@@ -142,14 +92,6 @@ class CourierService:
             return pb.RequestAdviceResponse(advice=advice, text=sentences.advice(advice, language))
 
         return await served.submit(command, view)
-
-    async def report_progress(self, call: Call[pb.ReportProgressRequest]) -> pb.ReportProgressResponse:
-        courier_id, progress = call.request.courier_id, call.request.progress
-        self._record_contact(courier_id)
-        command = progress_command(self._served.positions, identity_of(call), courier_id, progress)
-        return await self._served.submit(
-            command, lambda market: pb.ReportProgressResponse(job=queries.find_job(market, progress.job_id))
-        )
 
     async def add_proof(self, call: Call[pb.AddProofRequest]) -> pb.AddProofResponse:
         served, request = self._served, call.request
@@ -164,8 +106,9 @@ class CourierService:
             size_bytes=len(request.content),
             stop=request.stop,
         )
-        command = commands.AddProof(
-            request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id, proof=proof
+        command = Command(
+            commands.AddProof(courier_id=request.courier_id, job_id=request.job_id, proof=proof),
+            identity=identity_of(call),
         )
         # Check that the market accepts the proof. Then store the file before the event, so that no event names a
         # missing file.
@@ -238,7 +181,3 @@ class CourierService:
     def _record_contact(self, courier_id: str) -> None:
         """Record that the courier's app has called, although the call contains no position."""
         self._served.positions.record_contact(courier_id)
-
-    async def _courier_after(self, command: commands.Command, courier_id: str) -> pb.Courier:
-        self._record_contact(courier_id)
-        return await self._served.submit(command, lambda _market: self._served.positions.courier_view(courier_id))

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from time import monotonic
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import ClientLimitReached, DispatchError, InvalidField, UnclearAddress, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.validation import violations_of
@@ -40,7 +41,7 @@ PAGE_ROWS, PAGE_S = 50, 3.0
 class Import:
     """One call of ImportJobs.
 
-    ``placing``: a lock that all imports of the market share. ``entered_by``: as in PlaceJob. ``new``: the rows that a
+    ``placing``: a lock that all imports of the market share. ``new``: the rows that a
     preview would have placed.
     """
 
@@ -49,7 +50,6 @@ class Import:
     reader: OrderReader
     placing: asyncio.Lock
     call: Call[pb.ImportJobsRequest]
-    entered_by: str
     new: int = 0
 
     async def response(self) -> pb.ImportJobsResponse:
@@ -91,12 +91,11 @@ class Import:
             await self._repeat(row, order, earlier, setting)
             return
         await self._describe_job(row, order, setting)
-        command = commands.PlaceJob(
-            request=None if request.preview else self._request(job_id),
-            job_id=job_id,
-            client_id=request.client_id,
-            spec=copied(row.spec),
-            entered_by=self.entered_by,
+        command = Command(
+            pb.PlaceJobRequest(client_id=request.client_id, spec=row.spec),
+            item_id=job_id,
+            identity=None if request.preview else self._request(job_id),
+            caller_id=self.call.caller.person_id,
         )
         if request.preview:
             _show(row, await self.served.read_with_routes(lambda now: self._previewed(now, command)))
@@ -110,7 +109,7 @@ class Import:
                 return
         await self._repeat(row, order, earlier, setting)
 
-    def _request(self, job_id: str) -> commands.Request:
+    def _request(self, job_id: str) -> commands.Identity:
         """Return the identity of the call for one of its jobs. Pages and choices do not change it."""
         return identity_of(self.call)._replace(name=(job_id, self.call.request.request_id), digest=0)
 
@@ -140,8 +139,8 @@ class Import:
             if place.address:
                 row.matches.append(await self.addresses.locate_imported(end, place))
 
-    def _previewed(self, market: Market, command: commands.PlaceJob) -> job_pb.Job:
-        queries.check_open_jobs(market, command.client_id, self.new)
+    def _previewed(self, market: Market, command: Command) -> job_pb.Job:
+        queries.check_open_jobs(market, command.request.client_id, self.new)
         job = self.served.preview(command)[0].job_placed.job
         return job_pb.Job(spec=job.spec, fare=job.fare)
 

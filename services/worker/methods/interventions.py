@@ -1,13 +1,12 @@
-"""Turn requests of operators into a command for each job or courier."""
+"""Carry out an intervention of an operator for each job or courier that its request selects."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
+from dataclasses import replace
 
-from dispatcher.core import commands
-from dispatcher.core.complete import known, numbers_of
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, MarketUnavailable, NotFound, WrongState
 from dispatcher.core.times import micros, span
 from dispatcher.explain.effects import effects
@@ -16,7 +15,6 @@ from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
 from dispatcher.market.job_model.stops import places_of
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -24,152 +22,7 @@ from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
-from services.worker.methods.past_jobs import current_job, intervene, with_past_job
-
-# --- Commands
-
-Who = dict[str, Any]
-# Makes the command for the job or courier with an id. Requests of different methods have the same field names.
-Maker = Callable[[ServedMarket, Who, str, Any], commands.Intervention]
-
-
-def command_of(
-    served: ServedMarket,
-    call: Call[Any],
-    kind: transparency_pb.InterventionKind,
-    item_id: str,
-    identity: commands.Request | None,
-) -> commands.Intervention:
-    """Return the command for a job or courier. Raise InvalidField if the request lacks a part that the kind needs."""
-    request = call.request
-    who = {"request": identity, "operator_id": request.operator_id, "reason": request.reason}
-    return MAKERS[kind](served, who, item_id, request)
-
-
-def _cancel(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.CancelJobByOperator(**who, job_id=job_id, fault=request.fault)
-
-
-def _assign(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.AssignJob(**who, job_id=job_id, assignment=_assignment(served, request))
-
-
-def _unassign(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> commands.Intervention:
-    return commands.UnassignJob(**who, job_id=job_id)
-
-
-def _reassign(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.ReassignJob(**who, job_id=job_id, assignment=_assignment(served, request))
-
-
-def _hand_over(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.HandOverJob(
-        **who,
-        job_id=job_id,
-        assignment=_assignment(served, request),
-        place=request.handover_place if request.HasField("handover_place") else None,
-        seen=_seen_with(served, job_id),
-    )
-
-
-def _retry(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.RetryMatching(**who, job_id=job_id, delay_us=span(request.delay))
-
-
-def _change_stop(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    change: pb.StopChange = _required(request, "change")
-    return commands.ChangeStop(
-        **who,
-        job_id=job_id,
-        stop=change.stop,
-        place=change.place,
-        number=change.number,
-        accept_late=change.accept_late,
-        seen=_seen_with(served, job_id),
-    )
-
-
-def _complete(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    completion: pb.Completion = request.completion
-    return commands.CompleteJob(
-        **who,
-        job_id=job_id,
-        step=completion.step or courier_pb.PROGRESS_STEP_COMPLETED,
-        stop=completion.stop,
-        nobody_there=completion.nobody_there,
-        occurred_us=micros(completion.occurred_time) if completion.HasField("occurred_time") else None,
-        seen=_seen_with(served, job_id),
-    )
-
-
-def _end_shift(_served: ServedMarket, who: Who, courier_id: str, _request: Any) -> commands.Intervention:
-    return commands.EndShift(**who, courier_id=courier_id)
-
-
-def _notify(_served: ServedMarket, who: Who, courier_id: str, request: Any) -> commands.Intervention:
-    return commands.SendNotice(**who, courier_id=courier_id, notice=request.notice)
-
-
-def _adjust_pay(_served: ServedMarket, who: Who, courier_id: str, request: Any) -> commands.Intervention:
-    adjustment: pb.PayAdjustment = _required(request, "adjustment")
-    return commands.AdjustPay(
-        **who,
-        courier_id=courier_id,
-        minor_units=adjustment.minor_units,
-        job_id=adjustment.job_id,
-        corrected_decision_id=adjustment.corrected_decision_id,
-    )
-
-
-def _refund(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.Refund(**who, job_id=job_id, minor_units=request.refund_minor_units)
-
-
-def _assignment(served: ServedMarket, request: Any) -> commands.Assignment:
-    chosen: pb.Assignment = _required(request, "assignment")
-    return commands.Assignment(
-        courier_id=chosen.courier_id,
-        mode=chosen.mode,
-        evidence=chosen.evidence,
-        accepted=frozenset(chosen.accepted_violations),
-        seen=served.positions.seen(chosen.courier_id),
-    )
-
-
-def _seen_with(served: ServedMarket, job_id: str) -> commands.SeenAt | None:
-    """Return the newest live position of a job's courier, if there is one."""
-    job = queries.find_job(served.market, job_id)
-    return served.positions.seen(job.courier_id) if job is not None else None
-
-
-def _required(request: Any, field: str) -> Any:
-    if not request.HasField(field):
-        raise InvalidField(field, "is required for this kind of intervention")
-    return getattr(request, field)
-
-
-# The kinds of intervention that a batch supports.
-MAKERS: Mapping[int, Maker] = known(
-    {
-        transparency_pb.INTERVENTION_KIND_CANCEL_JOB: _cancel,
-        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: _notify,
-        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: _assign,
-        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: _unassign,
-        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: _reassign,
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: _hand_over,
-        transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: _retry,
-        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: _retry,
-        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: _change_stop,
-        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: _complete,
-        transparency_pb.INTERVENTION_KIND_RECORD_STEP: _complete,
-        transparency_pb.INTERVENTION_KIND_END_SHIFT: _end_shift,
-        transparency_pb.INTERVENTION_KIND_ADJUST_PAY: _adjust_pay,
-        transparency_pb.INTERVENTION_KIND_REFUND: _refund,
-    },
-    numbers_of(transparency_pb.InterventionKind),
-    "kinds of interventions that a batch can do",
-)
-
+from services.worker.methods.writes import command_of
 
 # --- Selection of jobs
 
@@ -238,7 +91,7 @@ async def intervene_in_each(served: ServedMarket, call: Call[pb.InterveneRequest
     Raises MarketUnavailable if the market stops meanwhile. The same call then continues where this one ended.
     """
     request = call.request
-    if request.kind not in MAKERS:
+    if not Market.has_rule(request.kind):
         raise InvalidField("kind", "has a method of its own in OperationsService: call that method")
     items, refused = await served.read(lambda market: (items_of(market, request), _without_courier(market, request)))
     one = _preview if request.preview else _act
@@ -304,11 +157,11 @@ async def _act(served: ServedMarket, call: Call[pb.InterveneRequest], item_id: s
         )
 
     try:
-        result = await intervene(served, command_of(served, call, kind, item_id, identity), done)
+        result = await served.submit(replace(command_of(served, call), item_id=item_id, identity=identity), done)
     except DispatchError as error:
         return _refused(item_id, error)
-    if kind not in _ABOUT_COURIERS and not result.HasField("job") and (past := await current_job(served, item_id)):
-        result.job.CopyFrom(past)
+    if kind not in _ABOUT_COURIERS and not result.HasField("job"):
+        result.job.CopyFrom(await served.job(item_id))
     return result
 
 
@@ -316,20 +169,19 @@ async def _preview(served: ServedMarket, call: Call[pb.InterveneRequest], item_i
     """Return what the intervention would do now. Changes nothing."""
     language = await language_of(call)
 
-    def decided(command: commands.Intervention) -> pb.InterventionResult:
+    def decided(command: Command) -> pb.InterventionResult:
         events = served.preview(command)
         for event in events:
             about = event.operator_acted.intervention
             call.report(*(person_id for person_id in (about.client_id, about.courier_id) if person_id))
-        past = getattr(command, "past", None)
-        words = Narrator(served.market, language, past and past.job)
+        words = Narrator(served.market, language, command.past.job if command.past else None)
         result = pb.InterventionResult(id=item_id, effects=effects(events, words))
         call.report(*words.ids)
         return result
 
     try:
-        command = await with_past_job(served, command_of(served, call, call.request.kind, item_id, None))
-        return await served.read_with_routes(lambda _market: decided(command))
+        command = replace(command_of(served, call), item_id=item_id, identity=None)
+        return await served.with_past_job(lambda one: served.read_with_routes(lambda _market: decided(one)), command)
     except DispatchError as error:
         return _refused(item_id, error)
 

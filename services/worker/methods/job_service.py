@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import secrets
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from math import ceil
-from typing import Any, TypeVar
+from typing import Any
 
-from dispatcher.core import commands
 from dispatcher.core.errors import MarketUnavailable, NotFound
-from dispatcher.core.ids import TOKEN_BYTES, id_of_token
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log import lookups, proof_files
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
@@ -30,16 +27,13 @@ from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
 from services.calls.caller import CLIENT, COURIER, VENDOR
 from services.spreadsheets.reader import OrderReader
-from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.addresses import Addresses
 from services.worker.methods.imports import Import
 from services.worker.methods.tracking import secret_of
+from services.worker.methods.writes import command_of
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
-
-T = TypeVar("T")
-
 
 # --- Availability
 
@@ -121,16 +115,7 @@ class JobService:
         return await self._availability.estimate(call.request)
 
     async def quote_job(self, call: Call[job_service_pb.QuoteJobRequest]) -> job_service_pb.QuoteJobResponse:
-        request = call.request
-        command = commands.QuoteJob(
-            request=identity_of(call),
-            job_id=new_job_id(self._served.market_id),
-            client_id=request.client_id,
-            spec=request.spec,
-        )
-        return await self._job_after(command, self._quote)
-
-    def _quote(self, job: job_pb.Job) -> job_service_pb.QuoteJobResponse:
+        job, market = await self._job_after(call), self._served.market
         quote = job_service_pb.Quote(
             quote_id=job.job_id,
             fare=job.fare,
@@ -142,62 +127,17 @@ class JobService:
             expire_time=job.quote_expire_time,
             policy_version=job.policy_version,
             surge=job.surge if job.HasField("surge") else None,
-            waiting=waiting_terms(queries.fare_tariff(self._served.market, job)),
-            expenses=queries.policy(self._served.market).expenses,
+            waiting=waiting_terms(queries.fare_tariff(market, job)),
+            expenses=queries.policy(market).expenses,
         )
-        rule = queries.policy(self._served.market).jobs.nobody_there
+        rule = queries.policy(market).jobs.nobody_there
         if rule.follow_up and job.spec.kind == types_pb.JOB_KIND_DELIVERY:
             quote.nobody_there.CopyFrom(rule)
         return job_service_pb.QuoteJobResponse(quote=quote)
 
-    async def place_job(self, call: Call[job_service_pb.PlaceJobRequest]) -> job_service_pb.PlaceJobResponse:
-        request, identity = call.request, identity_of(call)
-        client_id, entered_by = request.client_id, entered_by_of(call, request.client_id)
-        command: commands.Command
-        if request.HasField("spec"):
-            job_id = new_job_id(self._served.market_id)
-            command = commands.PlaceJob(
-                request=identity, job_id=job_id, client_id=client_id, spec=request.spec, entered_by=entered_by
-            )
-        else:
-            command = commands.AcceptQuote(
-                request=identity, quote_id=request.quote_id, client_id=client_id, entered_by=entered_by
-            )
-        return await self._job_after(command, _placed)
-
     async def import_jobs(self, call: Call[job_service_pb.ImportJobsRequest]) -> job_service_pb.ImportJobsResponse:
-        entered_by = entered_by_of(call, call.request.client_id)
-        page = Import(self._served, self._addresses, self._order_reader, self._importing, call, entered_by)
+        page = Import(self._served, self._addresses, self._order_reader, self._importing, call)
         return await page.response()
-
-    async def cancel_job(self, call: Call[job_service_pb.CancelJobRequest]) -> job_service_pb.CancelJobResponse:
-        request = call.request
-        command = commands.CancelJob(
-            request=identity_of(call), job_id=request.job_id, client_id=request.client_id, reason=request.reason
-        )
-        return await self._job_after(command, lambda job: job_service_pb.CancelJobResponse(job=job))
-
-    async def report_ready(self, call: Call[job_service_pb.ReportReadyRequest]) -> job_service_pb.ReportReadyResponse:
-        request = call.request
-        command = commands.ReportReady(
-            request=identity_of(call),
-            job_id=request.job_id,
-            reporter_id=request.reporter_id,
-            role=call.caller.role,
-            ready_us=micros(request.ready_time) if request.HasField("ready_time") else None,
-        )
-        return await self._job_after(command, lambda job: job_service_pb.ReportReadyResponse(job=job))
-
-    async def create_series(self, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.CreateSeriesResponse:
-        request = call.request
-        command = commands.CreateSeries(
-            request=identity_of(call),
-            series_id=id_of_token(self._served.market_id, secrets.token_bytes(TOKEN_BYTES)),
-            client_id=request.client_id,
-            spec=request.spec,
-            recurrence=request.recurrence,
-        )
-        return series_pb.CreateSeriesResponse(series=await self._series_after(command))
 
     async def list_series(self, call: Call[series_pb.ListSeriesRequest]) -> series_pb.ListSeriesResponse:
         client_id = call.request.client_id
@@ -205,82 +145,14 @@ class JobService:
             lambda market: series_pb.ListSeriesResponse(series=queries.series_of(market, client_id))
         )
 
-    async def skip_series_date(self, call: Call[series_pb.SkipSeriesDateRequest]) -> series_pb.SkipSeriesDateResponse:
-        request = call.request
-        command = commands.SkipSeriesDate(
-            request=identity_of(call), series_id=request.series_id, client_id=request.client_id, date=request.date
-        )
-        return series_pb.SkipSeriesDateResponse(series=await self._series_after(command))
-
-    async def change_series(self, call: Call[series_pb.ChangeSeriesRequest]) -> series_pb.ChangeSeriesResponse:
-        request = call.request
-        command = commands.ChangeSeries(
-            request=identity_of(call),
-            series_id=request.series_id,
-            client_id=request.client_id,
-            spec=request.spec,
-            recurrence=request.recurrence,
-        )
-        return series_pb.ChangeSeriesResponse(series=await self._series_after(command))
-
-    async def end_series(self, call: Call[series_pb.EndSeriesRequest]) -> series_pb.EndSeriesResponse:
-        request = call.request
-        command = commands.EndSeries(
-            request=identity_of(call), series_id=request.series_id, client_id=request.client_id
-        )
-        return series_pb.EndSeriesResponse(series=await self._series_after(command))
-
-    async def _series_after(self, command: commands.Command) -> series_pb.JobSeries:
-        """Submit a command, and return the series right after it. Raise NotFound if the market no longer has it."""
-
-        def view(market: Market) -> series_pb.JobSeries:
-            series_id = market.subject(command.request) or ""
-            series = queries.find_series(market, series_id)
-            if series is None:
-                raise NotFound("series", series_id)
-            return copied(series)
-
-        return await self._served.submit(command, view)
-
     async def quote_change(self, call: Call[job_service_pb.QuoteChangeRequest]) -> job_service_pb.QuoteChangeResponse:
-        request = call.request
-        command = commands.QuoteChange(
-            request=identity_of(call),
-            client_id=request.client_id,
-            job_id=request.job_id,
-            stops=tuple(request.stops.stops) if request.HasField("stops") else None,
-            dropoff=request.dropoff if request.HasField("dropoff") else None,
-            pickup=request.pickup if request.HasField("pickup") else None,
-            replace=request.replace,
-            seen=self._seen_courier(request.job_id),
-        )
-        return await self._job_after(command, lambda job: job_service_pb.QuoteChangeResponse(change=job.change))
-
-    async def change_job(self, call: Call[job_service_pb.ChangeJobRequest]) -> job_service_pb.ChangeJobResponse:
-        request = call.request
-        command = commands.ChangeJob(
-            request=identity_of(call),
-            client_id=request.client_id,
-            job_id=request.job_id,
-            change_id=request.change_id,
-            seen=self._seen_courier(request.job_id),
-        )
-        return await self._job_after(command, lambda job: job_service_pb.ChangeJobResponse(job=job))
-
-    def _seen_courier(self, job_id: str) -> commands.SeenAt | None:
-        """Return the newest position of a job's courier, from the live index, or None."""
-        job = queries.find_job(self._served.market, job_id)
-        return None if job is None else self._served.positions.seen(job.courier_id)
+        return job_service_pb.QuoteChangeResponse(change=(await self._job_after(call)).change)
 
     async def get_job(self, call: Call[job_service_pb.GetJobRequest]) -> job_service_pb.GetJobResponse:
-        def response_of(job: job_pb.Job) -> job_service_pb.GetJobResponse:
-            call.authorize_party(_parties(job))
-            return job_service_pb.GetJobResponse(job=self._with_courier(job))
-
-        return await self._read(call.request.job_id, response_of)
+        return job_service_pb.GetJobResponse(job=await self._job_with_courier(call))
 
     async def get_job_route(self, call: Call[job_service_pb.GetJobRouteRequest]) -> job_service_pb.GetJobRouteResponse:
-        job, routes = await self._read(call.request.job_id, copied), self._served.routes
+        job, routes = await self._served.job(call.request.job_id), self._served.routes
         call.authorize(job.client_id)
         points = [point_of(place.position) for place in places_of(job.spec)]
         legs = await routes.legs_through(points, priced_profile(routes.roads, job.spec))
@@ -290,7 +162,7 @@ class JobService:
         self, call: Call[job_service_pb.GetTrackingLinkRequest]
     ) -> job_service_pb.GetTrackingLinkResponse:
         """Return the secret of the link. The edge puts the address of the page before it."""
-        job = await self._read(call.request.job_id, copied)
+        job = await self._served.job(call.request.job_id)
         call.authorize(job.client_id)
         return job_service_pb.GetTrackingLinkResponse(link=secret_of(self._served.market, job.job_id))
 
@@ -315,10 +187,8 @@ class JobService:
     async def watch_job(
         self, call: Call[job_service_pb.WatchJobRequest]
     ) -> AsyncIterator[job_service_pb.WatchJobResponse]:
-        job_id = call.request.job_id
-        with self._watches.watch(job_id) as updates:
-            job = await self._read(job_id, self._with_courier)
-            call.authorize_party(_parties(job))
+        with self._watches.watch(call.request.job_id) as updates:
+            job = await self._job_with_courier(call)
             yield job_service_pb.WatchJobResponse(job=job)
             while job.state not in TERMINAL:
                 update = await updates.get()
@@ -331,15 +201,15 @@ class JobService:
                     job = updated
                     yield job_service_pb.WatchJobResponse(job=job)
 
-    def _with_courier(self, job: job_pb.Job) -> job_pb.Job:
-        """Return a copy of a job, with the client's view of its courier."""
-        copy = copied(job)
-        self._courier_views.add_to([copy])
-        return copy
+    async def _job_with_courier(self, call: Call[Any]) -> job_pb.Job:
+        """Return the job of a request, with the client's view of its courier. Raises NotFound and NotAllowed."""
+        job = await self._served.job(call.request.job_id, lambda job: self._courier_views.add_to([job]))
+        call.authorize_party(_parties(job))
+        return job
 
     async def get_proof(self, call: Call[job_service_pb.GetProofRequest]) -> job_service_pb.GetProofResponse:
         request, served = call.request, self._served
-        job = await self._read(request.job_id, copied)
+        job = await self._served.job(request.job_id)
         call.authorize_party(_parties(job))
         call.report(job.courier_id)
         found = [proof for proof in job.proofs if request.sha256 in ("", proof.sha256)]
@@ -363,51 +233,20 @@ class JobService:
     ) -> job_service_pb.ReverseGeocodeResponse:
         return await self._addresses.at(call.request.position)
 
-    async def _job_after(self, command: commands.Command, response_of: Callable[[job_pb.Job], T]) -> T:
-        """Submit a command, and return ``response_of(job)`` for the state of its job right after the command."""
+    async def _job_after(self, call: Call[Any]) -> job_pb.Job:
+        """Submit the request of a call, and return its job as it is right afterwards."""
+        command = command_of(self._served, call)
 
-        def view(market: Market) -> tuple[str, T | None]:
-            job_id = market.subject(command.request) or ""
+        def view(market: Market) -> tuple[str, job_pb.Job | None]:
+            job_id = market.subject(command.identity) or ""
             job = queries.find_job(market, job_id)
-            return job_id, None if job is None else response_of(job)
+            return job_id, job and copied(job)
 
-        job_id, response = await self._served.submit(command, view)
+        job_id, job = await self._served.submit(command, view)
         # After a repeated request, the job may no longer be in memory.
-        return response_of(await self._stored_job(job_id)) if response is None else response
-
-    async def _read(self, job_id: str, response_of: Callable[[job_pb.Job], T]) -> T:
-        """Return ``response_of(job)`` for a job from memory or from the tables. Raises NotFound."""
-
-        def view(market: Market) -> T | None:
-            job = queries.find_job(market, job_id)
-            return None if job is None else response_of(job)
-
-        response = await self._served.read(view)
-        return response_of(await self._stored_job(job_id)) if response is None else response
-
-    async def _stored_job(self, job_id: str) -> job_pb.Job:
-        job = await lookups.get_job(await self._served.current_tables(), self._served.market_id, job_id)
-        if job is None:
-            raise NotFound("job", job_id)
-        return job
-
-
-def entered_by_of(call: Call[Any], client_id: str) -> str:
-    """Return the operator who places a job for a client, or "" if the caller is the client."""
-    return "" if call.caller.person_id == client_id else call.caller.person_id
-
-
-def _placed(job: job_pb.Job) -> job_service_pb.PlaceJobResponse:
-    response = job_service_pb.PlaceJobResponse()
-    response.job.CopyFrom(job)  # faster than passing it to the constructor
-    return response
+        return job or await self._served.job(job_id)
 
 
 def _parties(job: job_pb.Job) -> dict[str, str]:
     """Return the people of a job by role."""
     return {CLIENT: job.client_id, COURIER: job.courier_id, VENDOR: job.spec.vendor_id}
-
-
-def new_job_id(market_id: str) -> str:
-    """Return a random id for a new job."""
-    return id_of_token(market_id, secrets.token_bytes(TOKEN_BYTES))

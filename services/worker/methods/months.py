@@ -12,6 +12,7 @@ from decimal import Decimal
 import asyncpg
 
 from dispatcher.core import commands, money
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import value_name
 from dispatcher.log.account_entries import Detail, amounts_in, sums
 from dispatcher.market import queries
@@ -159,20 +160,18 @@ async def settle(served: ServedMarket, call: Call[pb.SettleMonthRequest]) -> pb.
     async with served.settlements:
         await served.read(lambda _market: None)  # a cancelled call may have left a settlement that is not durable yet
         rows = await sums(await served.current_tables(), served.market_id, month, people, Detail.PERIODS)
-        command = commands.SettleMonth(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            month=month.name,
-            shown=tuple(request.periods),
-            open_periods={
-                (row["person_id"], row["account"]): commands.OpenPeriod(
-                    amounts_in(row).open, row["first_sequence"], row["last_sequence"]
-                )
-                for row in rows
-                if not row["settle_sequence"]
-            },
-            reference=request.reference,
-            release=request.release,
+        command = Command(
+            commands.SettleMonth(
+                operator_id=request.operator_id,
+                asked=request,
+                open_periods={
+                    (row["person_id"], row["account"]): commands.OpenPeriod(
+                        amounts_in(row).open, row["first_sequence"], row["last_sequence"]
+                    )
+                    for row in rows
+                    if not row["settle_sequence"]
+                },
+            ),
+            identity=identity_of(call),
         )
         return await served.submit(command, lambda _market: pb.SettleMonthResponse())

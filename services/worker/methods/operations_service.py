@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 
-from dispatcher.core import commands
+from google.protobuf.message import Message
+
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import micros
 from dispatcher.explain.narrator import Narrator
@@ -17,15 +18,13 @@ from dispatcher.market import Market, queries
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
-from services.worker.host.idempotency import identity_of
 from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods import months
 from services.worker.methods.interventions import intervene_in_each
 from services.worker.methods.language import language_of
-from services.worker.methods.past_jobs import current_job
+from services.worker.methods.writes import write
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import CourierViews
 from services.worker.views.board import Board, list_candidates
@@ -56,7 +55,7 @@ async def timeline(
     response = operations_lists_pb.GetTimelineResponse(
         next_page_token=page_token(events[size - 1].sequence) if len(events) > size else ""
     )
-    words = Narrator(served.market, language, await current_job(served, subject) if of_job else None)
+    words = Narrator(served.market, language, await served.job(subject) if of_job else None)
     for number, event in enumerate(events[:size], start=1):
         response.entries.append(entry_of(event, words))
         if number % DESCRIBED_AT_ONCE == 0:
@@ -84,26 +83,9 @@ class OperationsService:
 
         return await self._served.read(listed)
 
-    async def settle_account(
-        self, call: Call[operations_pb.SettleAccountRequest]
-    ) -> operations_pb.SettleAccountResponse:
-        request, identity = call.request, identity_of(call)
-        command = commands.SettleAccount(
-            request=identity,
-            operator_id=request.operator_id,
-            reason=request.reason,
-            person_id=request.person_id,
-            reference=request.reference,
-            minor_units=request.minor_units,
-            release=request.release,
-        )
+    async def settle_account(self, call: Call[operations_pb.SettleAccountRequest]) -> Message:
         async with self._served.settlements:
-            return await self._served.submit(
-                command,
-                lambda market: operations_pb.SettleAccountResponse(
-                    decision_id=market.subject(identity), account=queries.balance(market, request.person_id)
-                ),
-            )
+            return await write(self._served, call)
 
     async def settle_month(self, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
         return await months.settle(self._served, call)
@@ -116,91 +98,12 @@ class OperationsService:
             lambda market: operations_pb.GetClientTariffResponse(tariff=queries.client_tariff(market, client_id))
         )
 
-    async def set_client_tariff(
-        self, call: Call[operations_pb.SetClientTariffRequest]
-    ) -> operations_pb.SetClientTariffResponse:
-        request, client_id = call.request, call.request.client_id
-        command = commands.SetClientTariff(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            client_id=client_id,
-            fares=tuple(request.fares),
-        )
-        return await self._served.submit(
-            command,
-            lambda market: operations_pb.SetClientTariffResponse(tariff=queries.client_tariff(market, client_id)),
-        )
-
-    async def admit_courier(self, call: Call[operations_pb.AdmitCourierRequest]) -> operations_pb.AdmitCourierResponse:
-        request = call.request
-        command = commands.AdmitCourier(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            courier_id=request.courier_id,
-            documents=tuple(request.documents),
-        )
-        return await self._served.submit(
-            command,
-            lambda market: operations_pb.AdmitCourierResponse(
-                admission=queries.find_admission(market, request.courier_id)
-            ),
-        )
-
-    async def suspend_admission(
-        self, call: Call[operations_pb.SuspendAdmissionRequest]
-    ) -> operations_pb.SuspendAdmissionResponse:
-        request, identity = call.request, identity_of(call)
-        command = commands.SuspendAdmission(
-            request=identity, operator_id=request.operator_id, reason=request.reason, courier_id=request.courier_id
-        )
-        return await self._served.submit(
-            command, lambda market: operations_pb.SuspendAdmissionResponse(review_id=market.subject(identity))
-        )
-
-    async def pause_intake(self, call: Call[operations_pb.PauseIntakeRequest]) -> operations_pb.PauseIntakeResponse:
-        request = call.request
-        command = commands.PauseIntake(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            zone=request.zone,
-            until_us=micros(request.until_time),
-        )
-        pause = types_pb.IntakePause(zone=request.zone, reason=request.reason, until_time=request.until_time)
-        return await self._served.submit(command, lambda _market: operations_pb.PauseIntakeResponse(pause=pause))
-
-    async def resume_intake(self, call: Call[operations_pb.ResumeIntakeRequest]) -> operations_pb.ResumeIntakeResponse:
-        request = call.request
-        command = commands.ResumeIntake(
-            request=identity_of(call), operator_id=request.operator_id, reason=request.reason, zone=request.zone
-        )
-        return await self._served.submit(command, lambda _market: operations_pb.ResumeIntakeResponse())
-
     async def get_client_limits(
         self, call: Call[operations_pb.GetClientLimitsRequest]
     ) -> operations_pb.GetClientLimitsResponse:
         client_id = call.request.client_id
         return await self._served.read(
             lambda market: operations_pb.GetClientLimitsResponse(status=queries.client_limit_status(market, client_id))
-        )
-
-    async def set_client_limits(
-        self, call: Call[operations_pb.SetClientLimitsRequest]
-    ) -> operations_pb.SetClientLimitsResponse:
-        request, client_id = call.request, call.request.client_id
-        command = commands.SetClientLimits(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            reason=request.reason,
-            client_id=client_id,
-            limits=request.limits,
-            reset=request.reset_limits,
-        )
-        return await self._served.submit(
-            command,
-            lambda market: operations_pb.SetClientLimitsResponse(status=queries.client_limit_status(market, client_id)),
         )
 
     async def intervene(self, call: Call[operations_pb.InterveneRequest]) -> operations_pb.InterveneResponse:

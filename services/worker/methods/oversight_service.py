@@ -6,10 +6,9 @@ import asyncio
 from collections.abc import Collection
 
 from dispatcher import policy
-from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.money import digits_of
-from dispatcher.core.times import micros, timestamp
+from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import changed_sentences, short_notice
 from dispatcher.log import lookups
@@ -22,16 +21,15 @@ from gig.v1 import policy_pb2 as policy_pb
 from services.calls.call import Call
 from services.calls.caller import REPRESENTATIVE
 from services.runtime.steps import Steps
-from services.worker.host.idempotency import identity_of
 from services.worker.methods.language import language_of
 from services.worker.methods.market_view import market_view
 from services.worker.methods.reviews import (
-    decide_review,
     decided_reviews,
     review_after,
     reviews_with_conflict,
     waiting_reviews,
 )
+from services.worker.methods.writes import command_of
 from services.worker.methods.zones import ZoneReader, zones_of_version, zones_preview
 from services.worker.views.attention import AttentionList, people_concerned, urgency_key
 from services.worker.views.attention_sources import OverviewSources
@@ -91,12 +89,6 @@ class OversightService:
     async def set_policy(self, call: Call[pb.SetPolicyRequest]) -> pb.SetPolicyResponse:
         request = call.request
         policy.servable(policy.checked(request.policy), matchers=self._matchers)
-        command = commands.SetPolicy(
-            request=identity_of(call),
-            policy=request.policy,
-            operator_id=request.operator_id,
-            effective_us=micros(request.effective_time) if request.HasField("effective_time") else None,
-        )
 
         def view(market: Market) -> pb.SetPolicyResponse:
             announced = queries.announced_policy(market)
@@ -106,20 +98,16 @@ class OversightService:
                 policy=queries.policy(market), effective_time=timestamp(self._served.clock.now())
             )
 
-        return await self._served.submit(command, view)
+        return await self._served.submit(command_of(self._served, call), view)
 
     async def get_zones(self, call: Call[pb.GetZonesRequest]) -> pb.GetZonesResponse:
         return await zones_of_version(self._served, call.request.version)
 
     async def set_zones(self, call: Call[pb.SetZonesRequest]) -> pb.SetZonesResponse:
         request = call.request
-        geojson = request.geojson.removeprefix(BYTE_ORDER_MARK)
-        zones = await self._zone_reader.read(geojson)
+        zones = await self._zone_reader.read(request.geojson.removeprefix(BYTE_ORDER_MARK))
         if request.validate_only:
             return await zones_preview(self._served, zones)
-        command = commands.SetZones(
-            request=identity_of(call), geojson=geojson, operator_id=request.operator_id, based_on=request.based_on
-        )
 
         def view(market: Market) -> pb.SetZonesResponse:
             return pb.SetZonesResponse(
@@ -128,19 +116,7 @@ class OversightService:
                 version=queries.zones_version(market),
             )
 
-        return await self._served.submit(command, view)
-
-    async def set_block(self, call: Call[pb.SetBlockRequest]) -> pb.SetBlockResponse:
-        request = call.request
-        command = commands.SetBlock(
-            request=identity_of(call),
-            client_id=request.client_id,
-            courier_id=request.courier_id,
-            blocked=request.blocked,
-            operator_id=request.operator_id,
-            reason=request.reason,
-        )
-        return await self._served.submit(command, lambda _market: pb.SetBlockResponse())
+        return await self._served.submit(command_of(self._served, call), view)
 
     async def get_forecast(self, call: Call[pb.GetForecastRequest]) -> pb.GetForecastResponse:
         return await self._served.read(lambda market: queries.forecast(market, call.request, self._served.clock.now()))
@@ -160,25 +136,14 @@ class OversightService:
         return await waiting_reviews(self._served, call.request)
 
     async def open_review(self, call: Call[pb.OpenReviewRequest]) -> pb.OpenReviewResponse:
-        request = call.request
-        command = commands.OpenReview(
-            request=identity_of(call),
-            operator_id=request.operator_id,
-            subject_id=request.subject_id,
-            statement=request.statement,
-        )
-        return pb.OpenReviewResponse(review=await review_after(self._served, call, command))
+        return pb.OpenReviewResponse(review=await review_after(self._served, call))
 
     async def claim_review(self, call: Call[pb.ClaimReviewRequest]) -> pb.ClaimReviewResponse:
         """Return the review with its evidence: the contested decision, explained."""
         served, request = self._served, call.request
-        command = commands.ClaimReview(
-            request=identity_of(call),
-            reviewer_id=request.reviewer_id,
-            review_id=request.review_id,
-            conflicts=await reviews_with_conflict(served, request.reviewer_id, request.review_id),
+        review = await review_after(
+            served, call, await reviews_with_conflict(served, request.reviewer_id, request.review_id)
         )
-        review = await review_after(served, call, command)
         decision = await lookups.decision(
             await served.current_tables(), served.market_id, review.decision_id, review.subject_id
         )
@@ -188,15 +153,5 @@ class OversightService:
         return pb.ClaimReviewResponse(review=review, decision=explained)
 
     async def decide_review(self, call: Call[pb.DecideReviewRequest]) -> pb.DecideReviewResponse:
-        request = call.request
-        command = commands.DecideReview(
-            request=identity_of(call),
-            reviewer_id=request.reviewer_id,
-            review_id=request.review_id,
-            outcome=request.outcome,
-            reason=request.reason,
-            level=request.level,
-            compensation_minor_units=request.compensation_minor_units,
-            conflicts=await reviews_with_conflict(self._served, request.reviewer_id, request.review_id),
-        )
-        return pb.DecideReviewResponse(review=await decide_review(self._served, call, command))
+        conflicts = await reviews_with_conflict(self._served, call.request.reviewer_id, call.request.review_id)
+        return pb.DecideReviewResponse(review=await review_after(self._served, call, conflicts))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-from dispatcher.core import commands
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.market import queries
@@ -19,7 +18,6 @@ from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods import months
 from services.worker.methods.language import language_of
-from services.worker.methods.past_jobs import past_job
 from services.worker.methods.statements import (
     LATEST_US,
     WorkRecords,
@@ -31,6 +29,7 @@ from services.worker.methods.statements import (
     statement_line,
     tip_line,
 )
+from services.worker.methods.writes import command_of
 
 
 class PayService:
@@ -102,31 +101,9 @@ class PayService:
     async def export_month(self, call: Call[months_pb.ExportMonthRequest]) -> months_pb.ExportMonthResponse:
         return await months.export(self._served, call)
 
-    async def add_expense(self, call: Call[pb.AddExpenseRequest]) -> pb.AddExpenseResponse:
-        request = call.request
-        command = commands.AddExpense(
-            request=identity_of(call),
-            courier_id=request.courier_id,
-            job_id=request.job_id,
-            kind=request.kind,
-            minor_units=request.minor_units,
-            past=await past_job(self._served, request.job_id),
-        )
-        return await self._served.submit(
-            command, lambda market: pb.AddExpenseResponse(job=queries.find_job(market, request.job_id))
-        )
-
     async def add_tip(self, call: Call[pb.AddTipRequest]) -> pb.AddTipResponse:
-        request, identity = call.request, identity_of(call)
-        async with self._served.past_jobs:
-            command = commands.AddTip(
-                request=identity,
-                client_id=request.client_id,
-                job_id=request.job_id,
-                minor_units=request.minor_units,
-                past=await past_job(self._served, request.job_id),
-            )
-            sequence = await self._served.submit(command, lambda market: market.sequence_of(identity))
+        command, identity = command_of(self._served, call), identity_of(call)
+        sequence = await self._served.submit(command, lambda market: market.sequence_of(identity))
         # Respond from the event of the first call, so that a repeated request gets the same response.
         event = await self._served.database.store.event(sequence)
         return pb.AddTipResponse(line=tip_line(event), job=event.tip_added.job)

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
-from dispatcher.core.errors import NotAllowed
 from dispatcher.explain.timeline.subjects import plain
 from dispatcher.market import Market, queries
 from gig.v1 import people_service_pb2 as pb
 from services.calls.call import Call
-from services.calls.caller import OPERATOR
-from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.views.courier_list import profiles_with
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
@@ -18,21 +14,6 @@ from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, p
 class PeopleService:
     def __init__(self, served: ServedMarket) -> None:
         self._served = served
-
-    async def set_profile(self, call: Call[pb.SetProfileRequest]) -> pb.SetProfileResponse:
-        request, caller = call.request, call.caller
-        if caller.role != OPERATOR and (request.roles or request.clear_roles or request.HasField("employment_status")):
-            message = "only operators can change roles and employment_status: leave them out"
-            raise NotAllowed("NOT_YOUR_ROLE", message, method=call.method)
-        command = commands.SetProfile(
-            request=identity_of(call),
-            person_id=request.person_id,
-            change=request,
-            operator_id=caller.person_id if caller.role == OPERATOR else "",
-        )
-        return await self._served.submit(
-            command, lambda market: pb.SetProfileResponse(profile=queries.profile(market, request.person_id))
-        )
 
     async def get_profile(self, call: Call[pb.GetProfileRequest]) -> pb.GetProfileResponse:
         return await self._served.read(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain import sentences
@@ -14,10 +13,9 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as pb
 from ratings.book import Rated
 from services.calls.call import Call
-from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
-from services.worker.methods.past_jobs import past_job
+from services.worker.methods.writes import command_of
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
 
@@ -27,17 +25,7 @@ class RatingService:
 
     async def rate_job(self, call: Call[pb.RateJobRequest]) -> pb.RateJobResponse:
         request = call.request
-        rating = pb.Rating(
-            job_id=request.job_id,
-            rater=request.rater,
-            rater_id=request.rater_id,
-            stars=request.stars,
-            tags=request.tags,
-            comment=request.comment,
-        )
-        past = await past_job(self._served, request.job_id)
-        command = commands.RateJob(request=identity_of(call), rating=rating, past=past)
-        await self._served.submit(command, lambda _market: None)
+        await self._served.submit(command_of(self._served, call), lambda _market: None)
         by_side = await lookups.ratings_of_job(
             await self._served.current_tables(), self._served.market_id, request.job_id
         )

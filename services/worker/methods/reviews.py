@@ -5,19 +5,17 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, NotYours
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.shared.review_procedure import holds_money
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
 from services.worker.host.served_market import ServedMarket
-from services.worker.methods.past_jobs import past_job
+from services.worker.methods.writes import command_of
 from services.worker.views.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
 
 
@@ -69,11 +67,14 @@ async def reviews_with_conflict(served: ServedMarket, reviewer_id: str, review_i
     return await lookups.reviews_with_conflict(pool, served.market_id, reviewer_id, candidates)
 
 
-async def review_after(served: ServedMarket, call: Call[Any], command: commands.Command) -> transparency_pb.Review:
-    """Submit a command about a review, and return the review."""
+async def review_after(
+    served: ServedMarket, call: Call[Any], conflicts: frozenset[str] = frozenset()
+) -> transparency_pb.Review:
+    """Submit a request about a review, and return the review. ``conflicts``: as in Command."""
+    command = replace(command_of(served, call), conflicts=conflicts)
 
     def view(market: Market) -> tuple[str, transparency_pb.Review | None]:
-        review_id = market.subject(command.request) or ""
+        review_id = market.subject(command.identity) or ""
         waiting = queries.find_review(market, review_id)
         return review_id, None if waiting is None else blind(waiting)
 
@@ -84,14 +85,3 @@ async def review_after(served: ServedMarket, call: Call[Any], command: commands.
         raise NotFound("review", review_id)
     call.report(review.subject_id)
     return review
-
-
-async def decide_review(
-    served: ServedMarket, call: Call[Any], command: commands.DecideReview
-) -> transparency_pb.Review:
-    """Submit an opinion, and return the review. Held money changes its job, which may have left the memory."""
-    review = queries.find_review(served.market, command.review_id)
-    if review is None or not review.job_id or not holds_money(review):
-        return await review_after(served, call, command)
-    async with served.past_jobs:
-        return await review_after(served, call, replace(command, past=await past_job(served, review.job_id)))

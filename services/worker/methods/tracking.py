@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, NotFound
 from dispatcher.core.ids import PSEUDONYM, job_of_link, link_secret
 from dispatcher.core.times import DAY_US, known_end_us, micros, set_time, timestamp
@@ -16,7 +17,6 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import tracking_pb2 as pb
 from services.worker.host.served_market import ServedMarket
-from services.worker.methods.past_jobs import past_job
 from services.worker.streams.watches import CourierViews
 
 # How long a link works after the end of its job, in market time.
@@ -42,18 +42,18 @@ class Tracker:
         secret = await served.read(lambda market: secret_of(market, job_id))
         if not hmac.compare_digest(request.secret.encode(), secret.encode()):
             raise _not_found()
-        past = await past_job(served, job_id)
+        past = await served.past_job(job_id)
         job = queries.find_job(served.market, job_id) if past is None else past.job
         if job is None or not _is_shown(job, served.clock.now()):
             raise _not_found()
-        rating = rating_pb.Rating(
+        rating = rating_pb.RateJobRequest(
             job_id=job_id,
             rater=job_pb.ACTOR_CLIENT,
             rater_id=job.client_id,
             stars=request.stars or 5,  # without stars, the market only says whether it would accept a rating
             comment=request.comment,
         )
-        rate = commands.RateJob(rating=rating, past=past)
+        rate = Command(rating, past=past)
 
         def view(market: Market) -> pb.Tracking:
             shown = self._view(market, queries.find_job(market, job_id) or job)

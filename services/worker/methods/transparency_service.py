@@ -7,6 +7,7 @@ import re
 from collections.abc import AsyncIterator, Sequence
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound
 from dispatcher.core.events import jobs_of
 from dispatcher.core.money import digits_of
@@ -108,15 +109,19 @@ class TransparencyService:
                 call.authorize(other.person_id)
             raise NotFound("decision", request.decision_id)
         reviews = await lookups.reviews_of_decision(pool, market_id, request.decision_id)
-        command = commands.ContestDecision(
-            request=identity,
-            person_id=request.person_id,
-            decision=self._explained(row, ENGLISH),  # the log is English
-            statement=request.statement,
-            contested_before=any(
-                review.kind not in OPENED_BY_RULES and review.subject_id == row.person_id for review in reviews
+        command = Command(
+            commands.ContestDecision(
+                person_id=request.person_id,
+                decision=self._explained(row, ENGLISH),
+                statement=request.statement,
+                contested_before=any(
+                    review.kind not in OPENED_BY_RULES and review.subject_id == row.person_id for review in reviews
+                ),
+                upheld=next(
+                    (one for one in reviews if holds_money(one) and one.outcome == pb.REVIEW_OUTCOME_UPHELD), None
+                ),
             ),
-            upheld=next((one for one in reviews if holds_money(one) and one.outcome == pb.REVIEW_OUTCOME_UPHELD), None),
+            identity=identity,
         )
         if not request.statement.strip():
             raise InvalidField("statement", "say what is wrong with the decision")

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.job_model.parameters import position_limit_us
@@ -187,10 +188,10 @@ class Positions:
         self.intake.drain()
         return self.trail.of(number)
 
-    def clocks_to_log(self) -> list[commands.RecordClockOffset]:
+    def clocks_to_log(self) -> list[Command]:
         """Return commands that record new estimates of devices' clocks on the log."""
         return [
-            commands.RecordClockOffset(courier_id=self._courier_id(number), offset_us=offset_ms * 1000)
+            Command(commands.RecordClockOffset(courier_id=self._courier_id(number), offset_us=offset_ms * 1000))
             for number, offset_ms in self.clocks.to_log(self._clock.now() // 1000)
         ]
 
@@ -242,17 +243,3 @@ class LivePositions:
 
     def stale_online(self, now_us: int) -> frozenset[int]:
         return self._positions.stale_online(now_us)
-
-
-def progress_command(
-    positions: Positions, identity: commands.Request, courier_id: str, progress: courier_pb.Progress
-) -> commands.ReportProgress:
-    """Return the command. Add what the market needs to check the time of a late report."""
-    late = progress.HasField("occurred_time")
-    return commands.ReportProgress(
-        request=identity,
-        courier_id=courier_id,
-        progress=progress,
-        seen=positions.seen(courier_id),
-        clock_offset_us=positions.clock_offset_us(courier_id) if late else 0,
-    )

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from time import monotonic
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, WrongState
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.log.privacy import erasure
@@ -108,7 +109,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     await erasure.erase_from_tables(await served.current_tables(), served.market_id, erased)
     await parts.sessions.redact(erased)
     # The event stores the result for repeated requests.
-    completed = commands.CompleteErasure(erased_id=person_id, pseudonym=erased.pseudonym, events=events)
+    completed = Command(commands.CompleteErasure(erased_id=person_id, pseudonym=erased.pseudonym, events=events))
     await served.submit(completed, lambda _market: served.sign_outs.forget(person_id))
     await pool.execute(query("remember_erased"), served.market_id, served.market.derived_id("erased", person_id))
     await pool.execute(query("end_erasure"), served.market_id, person_id)
@@ -129,7 +130,7 @@ CHECK_EVERY_S = 2.0
 class _InProgress:
     """An erasure in progress. ``request``: identity of the call that started it; None without a call."""
 
-    request: commands.Request | None
+    request: commands.Identity | None
     pseudonym: str
     task: asyncio.Task[Erasure]
 
@@ -181,7 +182,7 @@ class Erasures:
             if self._served.accepting:
                 self.continue_postponed()
 
-    async def erase(self, request: commands.Request, person_id: str) -> Erasure:
+    async def erase(self, request: commands.Identity, person_id: str) -> Erasure:
         """Erase a person. A repeated request gets the same result, or erases the person again if they have new data.
 
         While the person's account is open, only record the request.
@@ -215,7 +216,7 @@ class Erasures:
                 raise MarketUnavailable("NOT_ACCEPTING", "the market is stopping; try again") from None
             raise
 
-    async def _earlier(self, request: commands.Request) -> tuple[str, Erasure | None]:
+    async def _earlier(self, request: commands.Identity) -> tuple[str, Erasure | None]:
         """Return the pseudonym of an earlier erasure by this request, or "", and its result if it is complete."""
         pseudonym = self._served.market.subject(request) or ""
         events = await self._served.read(lambda market: queries.completed_erasure(market, pseudonym))
@@ -225,7 +226,7 @@ class Erasures:
         return await is_known(await self._served.current_tables(), self._served.market_id, person_id)
 
     def _begin(
-        self, person_id: str, request: commands.Request | None, pseudonym: str, work: Coroutine[None, None, Erasure]
+        self, person_id: str, request: commands.Identity | None, pseudonym: str, work: Coroutine[None, None, Erasure]
     ) -> _InProgress:
         task = asyncio.create_task(work)
         current = self._in_progress[person_id] = _InProgress(request, pseudonym, task)
@@ -239,7 +240,7 @@ class Erasures:
         task.add_done_callback(ended)
         return current
 
-    async def _decide_and_erase(self, request: commands.Request, person_id: str) -> Erasure:
+    async def _decide_and_erase(self, request: commands.Identity, person_id: str) -> Erasure:
         served = self._served
         try:
             if served.market.subject(request) is None:
@@ -250,18 +251,22 @@ class Erasures:
         except WrongState as refusal:
             if refusal.reason != OPEN_ACCOUNT:
                 raise
-        command = commands.PostponeErasure(person_id=person_id, erasure=request)
+        command = Command(commands.PostponeErasure(person_id=person_id, erasure=request))
         account = await served.submit(command, lambda market: queries.balance(market, person_id))
         return Erasure(postponed=account.postponed_erasure)
 
-    async def _erase_in_turn(self, request: commands.Request | None, person_id: str) -> Erasure:
+    async def _erase_in_turn(self, request: commands.Identity | None, person_id: str) -> Erasure:
         served = self._served
         async with self._turn:
             with self._parts.eraser.refusing(person_id):
                 queries.check_erasable(served.market, person_id)
-                command = commands.ErasePerson(request=request, person_id=person_id, pseudonym=new_pseudonym())
+                command = Command(
+                    commands.ErasePerson(person_id=person_id, pseudonym=new_pseudonym()), identity=request
+                )
                 # After a failure, a repeated request continues with the pseudonym from the log.
-                pseudonym = await served.submit(command, lambda market: market.subject(request) or command.pseudonym)
+                pseudonym = await served.submit(
+                    command, lambda market: market.subject(request) or command.request.pseudonym
+                )
                 return await carry_out(self._parts, self._dsn, person_id, pseudonym)
 
     async def _resume(self, person_id: str, pseudonym: str) -> Erasure:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
 
 import grpc
 from google.rpc import status_pb2
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.complete import complete
 from dispatcher.core.errors import DispatchError, MarketUnavailable
 from dispatcher.explain.privacy import offer_for_courier
@@ -21,74 +20,27 @@ from services.calls.worker import Outbox
 from services.worker.host.idempotency import identity_on_stream
 from services.worker.host.served_market import ServedMarket
 from services.worker.positions.intake import PendingBatch
-from services.worker.positions.positions import ClockReading, Positions, progress_command
+from services.worker.positions.positions import ClockReading
 from services.worker.positions.validation import Refused
 from services.worker.streams.messages import NUMBERS_PER_EVENT
 from services.worker.streams.sessions import AppStream, Sessions
 
-# --- Commands
+# --- Requests
 
-
-@dataclass(frozen=True, slots=True)
-class StreamMessage:
-    """A message of a courier's app, except hello and location batches. ``positions``: the positions of all couriers."""
-
-    identity: commands.Request
-    courier_id: str
-    message: pb.ConnectRequest
-    positions: Positions
-
-    def command(self) -> commands.Command:
-        return _COMMANDS[self.message.WhichOneof("message")](self)
-
-
-def _go_online(sent: StreamMessage) -> commands.Command:
-    return commands.GoOnline(request=sent.identity, courier_id=sent.courier_id, online=sent.message.go_online)
-
-
-def _go_offline(sent: StreamMessage) -> commands.Command:
-    return commands.GoOffline(
-        request=sent.identity,
-        courier_id=sent.courier_id,
-        reason=sent.message.go_offline.reason,
-    )
-
-
-def _answer(sent: StreamMessage) -> commands.Command:
-    seen = sent.positions.seen(sent.courier_id)
-    return commands.AnswerOffer(
-        request=sent.identity, courier_id=sent.courier_id, answer=sent.message.answer, seen=seen
-    )
-
-
-def _answer_change(sent: StreamMessage) -> commands.Command:
-    seen = sent.positions.seen(sent.courier_id)
-    return commands.AnswerChange(
-        request=sent.identity, courier_id=sent.courier_id, answer=sent.message.change_answer, seen=seen
-    )
-
-
-def _set_destination(sent: StreamMessage) -> commands.Command:
-    request = sent.message.set_destination
-    destination = request.destination if request.HasField("destination") else None
-    return commands.SetDestination(request=sent.identity, courier_id=sent.courier_id, destination=destination)
-
-
-def _progress(sent: StreamMessage) -> commands.Command:
-    return progress_command(sent.positions, sent.identity, sent.courier_id, sent.message.progress)
-
-
-_COMMANDS: dict[str, Callable[[StreamMessage], commands.Command]] = complete(
+# For each message of an app, the request of the method that does the same, without the courier's id.
+_REQUESTS: dict[str, Callable[[Any], Any]] = complete(
     {
-        "go_online": _go_online,
-        "go_offline": _go_offline,
-        "answer": _answer,
-        "change_answer": _answer_change,
-        "progress": _progress,
-        "set_destination": _set_destination,
+        "go_online": lambda sent: pb.GoOnlineRequest(online=sent),
+        "go_offline": lambda sent: pb.GoOfflineRequest(offline=sent),
+        "answer": lambda sent: pb.AnswerOfferRequest(answer=sent),
+        "change_answer": lambda sent: pb.AnswerChangeRequest(answer=sent),
+        "progress": lambda sent: pb.ReportProgressRequest(progress=sent),
+        "set_destination": lambda sent: pb.SetDestinationRequest(
+            destination=sent.destination if sent.HasField("destination") else None
+        ),
     },
     (field.name for field in pb.ConnectRequest.DESCRIPTOR.oneofs_by_name["message"].fields),
-    "commands of the messages on a courier's stream",
+    "requests of the messages on a courier's stream",
     without={"hello", "locations"},
 )
 
@@ -200,7 +152,10 @@ class Connection:
         """
         received_us = self._served.clock.now()
         identity = identity_on_stream(self._call, self._session.session_id, message.number, message)
-        command = StreamMessage(identity, self._courier_id, message, self._served.positions).command()
+        kind = message.WhichOneof("message")
+        request = _REQUESTS[kind](getattr(message, kind))
+        request.courier_id = self._courier_id
+        command = Command(request, identity=identity, live=self._served.positions)
         try:
             await self._served.submit(command, lambda _market: None)
         except MarketUnavailable as error:

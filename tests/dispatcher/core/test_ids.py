@@ -20,7 +20,7 @@ from dispatcher.market.shared import review_procedure as procedure
 from dispatcher.money.tariffs import BASIS_POINTS
 from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
-from services.worker.methods.job_service import new_job_id
+from services.worker.methods.writes import random_id
 
 MADE = frozenset(("offer_id", "nudge_id", "review_id", "decision_id", "price_decision_id", "surge_decision_id")) | {
     "not_offered_decision_id"
@@ -71,7 +71,7 @@ def test_every_id_consists_of_the_market_and_a_token() -> None:
     for value in set[str]().union(*found.values()):
         assert value.rpartition("-")[0] == "busy"
         assert TOKEN.fullmatch(value.removeprefix("busy-")), value
-    assert TOKEN.fullmatch(new_job_id("busy").removeprefix("busy-"))
+    assert TOKEN.fullmatch(random_id("busy").removeprefix("busy-"))
 
 
 def test_no_id_reveals_its_time_or_its_subject() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from google.protobuf.descriptor import Descriptor
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_NO_ONE, NAMES_PEOPLE
@@ -17,6 +17,11 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.operations_service_pb2 import SettleAccountRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetBlockRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import Bench, call_by
 
 
@@ -26,14 +31,16 @@ def worked(courier: str, client: str) -> Bench:
     bench.online(courier)
     bench.online("another", (40.79, -73.95))
     bench.serve("job", courier, client_id=client)
-    given = rating_pb.Rating(job_id="job", rater=1, rater_id=client, stars=1, comment="rude", tags=["safety"])
+    given = rating_pb.RateJobRequest(job_id="job", rater=1, rater_id=client, stars=1, comment="rude", tags=["safety"])
     given.tags.append("my_own_tag")
-    bench.do(commands.RateJob(request=call_by(client, "r", method="RatingService/RateJob"), rating=given))
-    bench.do(commands.SetBlock(client_id=client, courier_id=courier, blocked=True, operator_id="olu", reason="asked"))
+    bench.do(Command(given, identity=call_by(client, "r", method="RatingService/RateJob")))
+    bench.do(
+        Command(SetBlockRequest(client_id=client, courier_id=courier, blocked=True, operator_id="olu", reason="asked"))
+    )
     review_id = next(iter(queries.reviews(bench.market)))
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
-    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
-    bench.do(commands.GoOffline(courier_id=courier))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    bench.do(Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides")))
+    bench.do(Command(GoOfflineRequest(courier_id=courier)))
     return bench
 
 
@@ -70,7 +77,7 @@ def test_the_content_of_a_job_is_removed_with_its_client_and_in_exports_without_
     bench = Bench()
     bench.online()
     bench.serve("job", client_id="ann", content=job_pb.JobContent(pickup=details, dropoff=details, items=items))
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=100))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
     private = (b"call-7f3a", b"bell is broken", b"Aspirin", b"order-812")
     pseudonyms = Pseudonyms(bytes(16))
     exported = [pseudonyms.rewrite(copied(event)) for event in bench.log]
@@ -87,7 +94,9 @@ def test_the_reference_of_a_payment_is_in_no_export_without_names() -> None:
     bench = Bench()
     bench.online()
     bench.serve("job", client_id="ann", collect_minor_units=900)
-    bench.do(commands.SettleAccount(operator_id="olu", reason="paid", person_id="ann", reference="Invoice to Ann"))
+    bench.do(
+        Command(SettleAccountRequest(operator_id="olu", reason="paid", person_id="ann", reference="Invoice to Ann"))
+    )
     assert b"Invoice to Ann" in bench.log[-1].SerializeToString()
     assert b"Invoice to Ann" not in Pseudonyms(bytes(16)).rewrite(copied(bench.log[-1])).SerializeToString()
 
@@ -98,12 +107,12 @@ def ended_with_reasons() -> Bench:
     bench.assign("failed", "bo")
     for step in ("ARRIVED", "PICKED_UP", "FAILED"):
         progress = courier_pb.Progress(job_id="failed", step=f"PROGRESS_STEP_{step}", reason="words of the courier")
-        bench.do(commands.ReportProgress(courier_id="bo", progress=progress))
+        bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
     bench.place("cancelled")
     bench.round()
     bench.answer(bench.job("cancelled").offer_id, "bo")
     client = bench.job("cancelled").client_id
-    bench.do(commands.CancelJob(job_id="cancelled", client_id=client, reason="words of the client"))
+    bench.do(Command(CancelJobRequest(job_id="cancelled", client_id=client, reason="words of the client")))
     return bench
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from google.protobuf.descriptor import FieldDescriptor
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.explain.effects import effects
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import SENTENCES, entry_of
@@ -19,8 +19,8 @@ from dispatcher.languages import ENGLISH, Language
 from dispatcher.market.rounds.plan_checks import PlanViolation
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 from matching.filters.checks import Constraint
 from matching.filters.registry import FILTERS
 from tests.support.kit import Bench
@@ -92,7 +92,7 @@ def test_every_constraint_that_an_operator_can_accept_is_translated() -> None:
 def test_a_sentence_shows_the_number_of_the_job_and_the_display_name_and_its_entry_keeps_the_ids() -> None:
     bench = Bench()
     bench.assign()
-    bench.do(commands.SetProfile(person_id="bo", change=people_pb.SetProfileRequest(display_name="Bo {Lind}")))
+    bench.do(Command(SetProfileRequest(person_id="bo", display_name="Bo {Lind}")))
     event = events_pb.Event(courier_arrived={"courier_id": "bo", "job_id": "job"})
     assert said(bench, event, ENGLISH)[1] == "Courier Bo {Lind} is at the pickup of job #1."
     assert said(bench, event, GERMAN)[1] == "Kurier Bo {Lind} ist am Abholort des Auftrags #1."
@@ -114,5 +114,5 @@ def test_a_job_outside_the_memory_has_its_number_if_the_caller_has_read_it_and_e
 
 def test_an_operator_is_named_by_id_because_people_choose_their_display_names() -> None:
     bench = Bench()
-    bench.do(commands.SetProfile(person_id="olu", change=people_pb.SetProfileRequest(display_name="eve")))
+    bench.do(Command(SetProfileRequest(person_id="olu", display_name="eve")))
     assert Narrator(bench.market).named("olu", "operator") == "operator olu"

@@ -5,12 +5,14 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.state.set_aside import SetAside
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2
+from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
+from gig.v1.oversight_service_pb2 import SetBlockRequest
 from matching.solve.round import solve
 from tests.support.kit import HERE, Bench
 from tests.support.market.offers import why
@@ -79,7 +81,9 @@ def no_skill(bench: Bench) -> None:
 
 def kept_apart(bench: Bench) -> None:
     bench.online("bo", NEAR)
-    bench.do(commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+    bench.do(
+        Command(SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+    )
     bench.place()
     bench.round()
 
@@ -87,7 +91,7 @@ def kept_apart(bench: Bench) -> None:
 def homeward(bench: Bench) -> None:
     bench.online("bo", NEAR)
     home = types_pb2.Position(latitude=40.70, longitude=-74.01)
-    bench.do(commands.SetDestination(courier_id="bo", destination=home))
+    bench.do(Command(SetDestinationRequest(courier_id="bo", destination=home)))
     bench.place()
     bench.round()
 
@@ -134,7 +138,7 @@ def test_a_courier_who_was_not_available_learns_why() -> None:
     off = Bench()
     off.online("near", NEAR)
     off.online("bo", HERE)
-    off.do(commands.GoOffline(courier_id="bo"))
+    off.do(Command(GoOfflineRequest(courier_id="bo")))
     off.place()
     off.round()
     assert "you were offline" in why(off, "bo").sentence

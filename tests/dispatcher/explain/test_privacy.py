@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.explain.privacy import (
     job_for_courier,
@@ -15,6 +15,7 @@ from dispatcher.explain.privacy import (
 )
 from dispatcher.market import queries
 from gig.v1 import job_pb2
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from tests.support.kit import Bench, spec
 
 CONTENT = job_pb2.JobContent(
@@ -55,7 +56,7 @@ def test_an_offer_shows_the_shop_of_a_delivery_but_not_the_address_of_a_rider(ki
     at = (40.75012, -73.98012)
     wanted = spec(kind=kind, pickup=at)
     wanted.pickup.label = "12 Elm Street"
-    bench.do(commands.PlaceJob(job_id="job", client_id="ann", spec=wanted))
+    bench.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
     bench.round()
     (offer,) = queries.offers(bench.market).values()
     (job,) = offer_for_courier(offer).jobs

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.log.ack_log import AckCheck
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from tests.support.kit import Bench, call_by, spec
 from tests.support.market.scheduling import reserved, scheduling
 
@@ -37,10 +38,12 @@ def test_an_acknowledged_job_is_found_after_the_erasure_of_its_client() -> None:
     """The client can then use the request_id for another job."""
     bench, request = Bench(), call_by("ann", "1")
     acks = [{"kind": "placed", "client_id": "ann", "request_id": "1", "job_id": name} for name in ("old", "new")]
-    (placed,) = bench.do(commands.PlaceJob(request=request, job_id="old", client_id="ann", spec=spec()))
+    (placed,) = bench.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="old", identity=request))
     redacted(placed, Erased("ann", "erased-1", frozenset({"old"})))
     again = Bench.after(bench.log)
-    assert again.do(commands.PlaceJob(request=request._replace(digest=2), job_id="new", client_id="ann", spec=spec()))
+    assert again.do(
+        Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="new", identity=request._replace(digest=2))
+    )
     for log, missing in ((again.log, 0), (bench.log[:-1], 2)):
         check = AckCheck(acks)
         for event in log:

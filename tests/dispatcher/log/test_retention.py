@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import parts
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, coarse, removed, rewrite_places
@@ -28,7 +28,7 @@ from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
+from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE, GoOfflineRequest, SetDestinationRequest
 from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.privacy.retention import Retention
@@ -122,9 +122,9 @@ def all_leave(bench: Bench) -> None:
     home = types_pb2.Position(latitude=40.7, longitude=-73.9)
     for name, courier in list(queries.couriers(bench.market).items()):
         if courier.state != COURIER_STATE_OFFLINE:
-            bench.do(commands.SetDestination(courier_id=name, destination=home))
+            bench.do(Command(SetDestinationRequest(courier_id=name, destination=home)))
             if not courier.closing:
-                bench.do(commands.GoOffline(courier_id=name))
+                bench.do(Command(GoOfflineRequest(courier_id=name)))
             for job_id in list(courier.job_ids):
                 bench.progress("COMPLETED", job_id, name)
         assert bench.courier_state(name) == "OFFLINE"

@@ -8,7 +8,7 @@ import itertools
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import StaleWriter
 from dispatcher.core.events import jobs_of
 from dispatcher.log import lookups
@@ -17,6 +17,7 @@ from dispatcher.log.sql import migrations
 from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, OLDEST_SCHEMA, KnownEnd, LogStore, migrate, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2
+from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.support.kit import Bench
 
 _numbers = itertools.count()
@@ -35,7 +36,7 @@ def worked() -> Bench:
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         bench.progress(step)
     bench.place("second")
-    bench.do(commands.CancelJob(job_id="second", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="second", client_id="ann")))
     return bench
 
 

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.time_zones import day_start_us, rules_of
 from dispatcher.core.times import HOUR_US, SECOND, micros, span, timestamp
@@ -31,6 +31,9 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest
 from load_tests.research.simulation.replay.scenario import adapt_policy
 from load_tests.research.traces.source import TraceMetadata
 from services.worker.methods.statements import period_of
@@ -102,7 +105,7 @@ def test_a_change_of_the_zone_loses_and_doubles_no_time(before: str, after: str)
     bench.assign()
     began_us = bench.now
     work(bench, 1)
-    bench.do(commands.SetPolicy(operator_id="olu", policy=daily(after)))
+    bench.do(Command(SetPolicyRequest(operator_id="olu", policy=daily(after))))
     assert_recoverable(bench)
     periods = work(bench, 72)
     assert all(one.end_time == following.start_time for one, following in pairwise(periods))
@@ -150,8 +153,8 @@ def test_explanations_and_histories_name_local_times(code: str) -> None:
     bench = Bench(daily(NEW_YORK))
     bench.assign()
     later = job_service_pb.Pickup(place=place_at(HERE), after=timestamp(bench.now + 300 * SECOND))
-    bench.do(commands.QuoteChange(job_id="job", client_id="ann", stops=None, dropoff=None, pickup=later))
-    bench.do(commands.ChangeJob(job_id="job", client_id="ann", change_id=bench.job().change.change_id))
+    bench.do(Command(QuoteChangeRequest(job_id="job", client_id="ann", pickup=later)))
+    bench.do(Command(ChangeJobRequest(job_id="job", client_id="ann", change_id=bench.job().change.change_id)))
     in_force, language = queries.policy(bench.market), CATALOGUE.language(code)
     decisions = [(event, key) for event in bench.log for key in decisions_of(event)]
     explained = " ".join(explain(event, key.decision_id, "", in_force, language).sentence for event, key in decisions)
@@ -164,14 +167,13 @@ def test_explanations_and_histories_name_local_times(code: str) -> None:
 def test_a_series_without_a_zone_gets_that_of_the_market_and_keeps_it() -> None:
     bench = Bench(daily(NEW_YORK))
     series = {
-        "series_id": "school",
         "client_id": "ann",
         "spec": spec(pickup_after=timestamp(bench.now + 48 * HOUR_US)),
         "recurrence": series_pb.Recurrence(rule="FREQ=DAILY"),
     }
-    bench.do(commands.CreateSeries(**series))
-    bench.do(commands.SetPolicy(operator_id="olu", policy=daily(KATHMANDU)))
-    bench.do(commands.ChangeSeries(**series))
+    bench.do(Command(CreateSeriesRequest(**series), item_id="school"))
+    bench.do(Command(SetPolicyRequest(operator_id="olu", policy=daily(KATHMANDU))))
+    bench.do(Command(ChangeSeriesRequest(series_id="school", **series)))
     assert queries.find_series(bench.market, "school").recurrence.time_zone == NEW_YORK
 
 
@@ -185,4 +187,4 @@ def test_an_unknown_zone_is_refused() -> None:
     with pytest.raises(PolicyError, match="time_zone: must be an IANA time zone, for example America/New_York"):
         policy.parse('extends = "plain"\ntime_zone = "New York"', "mine")
     with pytest.raises(InvalidField, match=r"policy\.time_zone"):
-        Bench().do(commands.SetPolicy(operator_id="olu", policy=daily("Mars/Olympus")))
+        Bench().do(Command(SetPolicyRequest(operator_id="olu", policy=daily("Mars/Olympus"))))

@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, micros
 from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time
 from dispatcher.measures.courier_measures import CourierMeasure, courier_measures, market_measures, own_values
 from dispatcher.measures.report import reading_of
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, contest, decide, decision_of
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import Bench, north
@@ -76,8 +77,10 @@ def test_each_average_of_the_market_appears_with_the_tenth_person_whom_it_descri
     ratings = []
     for number in range(10):
         assert not shown() & {"rating_inflation", "rater_leniency", "rating_asymmetry"}
-        given = rating_pb.Rating(job_id=f"job-{number}", rater="ACTOR_CLIENT", rater_id=f"client-{number}", stars=4)
-        ratings.append(bench.do(commands.RateJob(rating=given))[0].job_rated.rating.decision_id)
+        given = rating_pb.RateJobRequest(
+            job_id=f"job-{number}", rater="ACTOR_CLIENT", rater_id=f"client-{number}", stars=4
+        )
+        ratings.append(bench.do(Command(given))[0].job_rated.rating.decision_id)
     assert {"rating_inflation", "rater_leniency", "rating_asymmetry"} <= shown()
 
     for number, decision_id in enumerate(ratings):
@@ -114,7 +117,7 @@ def test_a_withdrawn_offer_and_weeks_without_events_count_the_same_with_and_with
     bench.place()
     bench.round()
     bench.wait(5)
-    bench.do(commands.CancelJob(job_id="job", client_id=bench.job().client_id))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id=bench.job().client_id)))
     often, once = Measures(), Measures()
     for event in bench.log:
         often.bring_to(micros(event.time))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.measures import Measures, Reading, measures
 from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.report import reading_of
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.dispatcher.measures.recomputed import Day, values
 from tests.support.kit import Bench
 
@@ -19,7 +20,7 @@ def test_a_snapshot_holds_no_position_of_a_courier_who_is_offline() -> None:
     for event in bench.log:
         measures.apply(event)
     assert "407512345" in measures.to_json()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     measures.apply(bench.log[-1])
     assert "407512345" not in measures.to_json()
 
@@ -72,14 +73,14 @@ def test_an_erased_person_is_no_longer_named(day: Day) -> None:
 def test_only_live_jobs_and_couriers_seen_lately_are_remembered() -> None:
     bench, measures = Bench(), Measures()
     bench.online("bo")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.now += 40 * DAY_US
     bench.online("eve")
     for event in bench.log:
         measures.apply(event)
     assert set(measures.records.couriers) == {"bo", "eve"}
     bench.now += 7 * DAY_US
-    bench.do(commands.GoOffline(courier_id="eve"))
+    bench.do(Command(GoOfflineRequest(courier_id="eve")))
     measures.apply(bench.log[-1])
     assert set(measures.records.couriers) == {"eve"}
     assert not measures.records.jobs

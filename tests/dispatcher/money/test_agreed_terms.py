@@ -8,12 +8,16 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.explain.decisions import explain
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import Bench, spec
 
 TOP_UP = types_pb2.PRICE_LINE_KIND_TOP_UP
@@ -44,7 +48,7 @@ def other_terms() -> policy_pb.Policy:
 
 
 def publish(bench: Bench, chosen: policy_pb.Policy) -> None:
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
 
 
 def complete_after_waiting(bench: Bench) -> None:
@@ -58,7 +62,7 @@ def complete_after_waiting(bench: Bench) -> None:
 def cancel_after(seconds: float) -> Callable[[Bench], None]:
     def run(bench: Bench) -> None:
         bench.wait(seconds)
-        bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+        bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
 
     return run
 
@@ -71,9 +75,9 @@ def report_no_show(bench: Bench) -> None:
 
 def lose_contact(bench: Bench) -> None:
     bench.progress("PICKED_UP")
-    bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now))
+    bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now)))
     bench.wait(86_400)
-    bench.do(commands.EndLostJobs(courier_id="bo"))
+    bench.do(Command(commands.EndLostJobs(courier_id="bo")))
 
 
 @pytest.mark.parametrize(
@@ -128,9 +132,9 @@ def test_the_explanation_of_the_pay_names_the_policy_by_which_it_was_computed() 
 def test_a_quote_keeps_its_terms_if_the_policy_changes_before_it_is_accepted() -> None:
     bench = Bench()
     bench.online()
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
     publish(bench, other_terms())
-    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     bench.round()
     bench.answer(bench.job().offer_id)
     cancel_after(200)(bench)
@@ -156,6 +160,6 @@ def test_a_replaced_policy_is_kept_only_while_a_job_or_a_shift_needs_it() -> Non
     assert [kept.version for kept in bench.market.snapshot().earlier_policies] == [1, 2]
     bench.progress("PICKED_UP")
     bench.progress("COMPLETED")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     publish(bench, other_terms())
     assert not bench.market.snapshot().earlier_policies

@@ -10,12 +10,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import LedgerCheck
 from dispatcher.money.tariffs import MAX_SUM, MOST, saturated
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import Bench
 from tests.support.zones import collection, square
 
@@ -76,14 +79,14 @@ def work(data: st.DataObject, bench: Bench, job_id: str) -> None:
     bench.progress("PICKED_UP", job_id)
     bench.wait(data.draw(st.sampled_from([1.0, 30 * DAY_S])))
     bench.progress("COMPLETED", job_id)
-    bench.do(commands.AddTip(job_id=job_id, client_id="ann", minor_units=10**9))
+    bench.do(Command(AddTipRequest(job_id=job_id, client_id="ann", minor_units=10**9)))
 
 
 @given(st.data())
 def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data: st.DataObject) -> None:
     bench = Bench(drawn(data))
     if data.draw(st.booleans()):
-        bench.do(commands.SetZones(geojson=collection(TENFOLD), operator_id="op"))
+        bench.do(Command(SetZonesRequest(geojson=collection(TENFOLD), operator_id="op")))
     bench.online("bo", CENTRE)
     refused = set()
     for number in range(3):
@@ -93,7 +96,7 @@ def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data:
             refused.add(error.field)
     assert refused <= {"spec.dropoff.position"}
     if not queries.courier(bench.market, "bo").job_ids:
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     check = LedgerCheck()
     assert [fault for event in bench.log for fault in check.check(event)] == []
     found = [amount for event in bench.log for amount in amounts(event)]
@@ -129,5 +132,5 @@ def test_distances_on_old_logs_saturate_so_that_snapshots_work() -> None:
         bench.job(f"job-{number}").trip_distance_metres = 2**63 - 1
         for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
             bench.progress(step, f"job-{number}")
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert Market.restore(bench.market.snapshot()).sequence == len(bench.log)

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.languages.reasons import sentence_of
@@ -15,6 +15,7 @@ from dispatcher.market import queries
 from dispatcher.money import cancellation, ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.support.kit import START, Bench
 
 COURIER, PLATFORM = types_pb2.ACCOUNT_COURIER, types_pb2.ACCOUNT_PLATFORM
@@ -22,7 +23,7 @@ WEST, EAST, NEAR_EAST, BEYOND = (40.75, -73.990), (40.75, -73.960), (40.7505, -7
 
 
 def cancel(bench: Bench) -> job_pb2.Job:
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     return bench.job()
 
 

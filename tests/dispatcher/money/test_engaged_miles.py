@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import SimulatedPositions
@@ -17,6 +17,7 @@ from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
 from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
+from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.support.kit import Bench, LatLng
 
 KITCHEN, WEST, EAST, FAR_EAST = (40.75, -73.995), (40.75, -73.99), (40.75, -73.97), (40.75, -73.95)
@@ -128,7 +129,7 @@ def test_engaged_miles_are_the_way_that_the_courier_drives(start, jobs, insertio
         held = [job_id for job_id in job_ids if driving.bench.state(job_id) == "ASSIGNED"]
         if cancelled is not None and held:
             job = driving.bench.job(held[cancelled % len(held)])
-            driving.bench.do(commands.CancelJob(job_id=job.job_id, client_id=job.client_id))
+            driving.bench.do(Command(CancelJobRequest(job_id=job.job_id, client_id=job.client_id)))
         for choice in stops:
             driving.reach_any_stop(choice)
         if queries.courier(driving.bench.market, "bo").plan:
@@ -146,7 +147,7 @@ def test_the_way_to_a_kitchen_counts_if_one_of_its_clients_cancels() -> None:
     (first, second, *_) = queries.courier(driving.bench.market, "bo").plan
     assert (first.kind, second.kind) == (PICKUP, PICKUP)
     client_id = driving.bench.job(first.job_id).client_id
-    driving.bench.do(commands.CancelJob(job_id=first.job_id, client_id=client_id))
+    driving.bench.do(Command(CancelJobRequest(job_id=first.job_id, client_id=client_id)))
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
 
 
@@ -167,7 +168,7 @@ def test_a_job_that_is_cancelled_at_once_adds_no_way() -> None:
     driving.take("ann's", (40.75, -73.978), WEST)
     driving.take("cy's", WEST, (40.75, -73.995), client_id="cy")
     assert len(queries.courier(driving.bench.market, "bo").job_ids) == 2
-    driving.bench.do(commands.CancelJob(job_id="ann's", client_id="ann"))
+    driving.bench.do(Command(CancelJobRequest(job_id="ann's", client_id="ann")))
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
 
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, WrongState
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
@@ -19,6 +19,9 @@ from dispatcher.money.ledger import balance
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest
 from tests.support.kit import Bench
 
 TOLL, PARKING = job_pb2.EXPENSE_KIND_TOLL, job_pb2.EXPENSE_KIND_PARKING
@@ -26,7 +29,7 @@ EXPENSES = st.lists(st.tuples(st.integers(1, 4), st.integers(1, 6000)), max_size
 
 
 def spend(bench: Bench, amount: int, kind: job_pb2.ExpenseKind = TOLL, courier_id: str = "bo") -> None:
-    bench.do(commands.AddExpense(courier_id=courier_id, job_id="job", kind=kind, minor_units=amount))
+    bench.do(Command(AddExpenseRequest(courier_id=courier_id, job_id="job", kind=kind, minor_units=amount)))
 
 
 def aboard(chosen: policy_pb.Policy | None = None) -> Bench:
@@ -45,7 +48,7 @@ def served(expenses: list[tuple[int, int]]) -> tuple[Bench, int]:
             spend(bench, amount, kind)
     bench.wait(600)
     bench.progress("COMPLETED")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     return bench, sum(expense.minor_units for expense in bench.job().expenses)
 
 
@@ -77,7 +80,7 @@ def test_expenses_stay_within_the_limits_of_the_policy_of_the_quote() -> None:
     bench = aboard(chosen)
     raised = policy.load("plain")
     raised.ClearField("notice_period")
-    bench.do(commands.SetPolicy(policy=raised, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=raised, operator_id="olu")))
     with pytest.raises(WrongState, match="no refund for: parking"):
         spend(bench, 100, PARKING)
     spend(bench, 600)

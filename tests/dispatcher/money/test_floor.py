@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.time_zones import FIRST_MONDAY_US
 from dispatcher.core.times import SECOND, micros, timestamp
@@ -21,6 +22,8 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import HERE, START, Bench, place_at
 
 RATE = st.integers(0, 500_000)
@@ -105,7 +108,7 @@ def test_california_has_a_floor_for_engaged_time_without_waiting_between_jobs() 
         metres += bench.job(name).pickup_distance_metres + bench.job(name).trip_distance_metres
         earned += 100
         bench.wait(3000)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert not any(event.HasField("period_settled") for event in bench.log)
     bench.wait(15 * 86_400)
     settled = [event.period_settled for event in bench.log if event.HasField("period_settled")]
@@ -142,11 +145,11 @@ def settled_periods(bench: Bench) -> list[events_pb.PeriodSettled]:
 def test_a_pay_period_begins_with_the_first_work_and_not_with_the_end_of_a_shift() -> None:
     bench = Bench(policy.load("prop22"))
     bench.online()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(15 * 86_400)
     assert settled_periods(bench) == []
     bench.online()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(60)
     bench.online()
     began_us = bench.now
@@ -160,7 +163,7 @@ def test_a_log_in_which_a_period_without_work_was_settled_still_folds() -> None:
     """Earlier versions began a period when a courier went offline without work."""
     bench = Bench(policy.load("prop22"))
     bench.online()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     start_time = timestamp(bench.now)
     bench.wait(15 * 86_400)
     event = events_pb.Event(sequence=bench.market.sequence + 1, time=timestamp(bench.now))
@@ -207,7 +210,7 @@ def test_the_top_up_of_a_pay_period_counts_towards_the_guarantee_of_the_shift() 
     bench.wait(3600)
     bench.wait(1800)
     bench.progress("COMPLETED")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     (first,) = settled_periods(bench)
     assert first.top_up.minor_units == 1980
     assert earned_by_bo(bench) == 4500
@@ -218,11 +221,11 @@ def test_a_shift_counts_only_its_part_of_the_top_up_of_a_pay_period() -> None:
     bench = with_both_floors()
     bench.online()
     bench.serve("first", trip_s=1200.0)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.online()
     bench.serve("second", trip_s=2400.0)
     (settled,) = settled_periods(bench)
-    second = bench.do(commands.GoOffline(courier_id="bo"))[-1].courier_offline
+    second = bench.do(Command(GoOfflineRequest(courier_id="bo")))[-1].courier_offline
     assert settled.top_up.minor_units == 1980 - 1000
     assert second.top_up.minor_units == 2000 - 100 - round(980 * 2 / 3)
 
@@ -232,10 +235,10 @@ def test_the_floor_per_online_hour_counts_all_time_online_and_no_tips() -> None:
     bench.online()
     bench.serve(trip_s=600.0)
     earned = queries.courier(bench.market, "bo").shift_pay_minor_units
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=10_000))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=10_000)))
     assert queries.courier(bench.market, "bo").shift_pay_minor_units == earned
     bench.wait(3000)
-    events = bench.do(commands.GoOffline(courier_id="bo"))
+    events = bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert events[-1].courier_offline.top_up.minor_units == 2300 - earned
 
 
@@ -245,20 +248,20 @@ def test_the_floor_per_online_hour_counts_work_after_the_planned_end_of_the_shif
     profile = courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR)
     online = courier_pb.GoOnline(profile=profile, position=place_at(HERE).position)
     online.shift_end.CopyFrom(timestamp(bench.now + 3600 * SECOND))
-    bench.do(commands.GoOnline(courier_id="bo", online=online))
+    bench.do(Command(GoOnlineRequest(courier_id="bo", online=online)))
     bench.wait(3000)
     bench.place()
     bench.round()
     bench.answer(bench.job().offer_id)
     bench.progress("PICKED_UP")
     if is_closing:
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(4200)
     bench.progress("COMPLETED")
     if not is_closing:
         # The courier gets no more offers, so this hour does not count.
         bench.wait(3600)
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert queries.courier(bench.market, "bo").shift_pay_minor_units == 2 * 2300
 
 
@@ -291,7 +294,7 @@ def test_the_clocks_of_a_shift_add_up_to_the_time_online() -> None:
     bench.wait(400)
     bench.progress("COMPLETED")
     bench.wait(20)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     shift = bench.market.courier_view("bo").shift
     spent = [shift.waiting.seconds, shift.to_pickup.seconds, shift.at_pickup.seconds, shift.with_job.seconds]
     assert spent == [120, 50, 30, 400]
@@ -301,22 +304,22 @@ def test_only_the_client_can_tip_and_the_courier_gets_all_of_it() -> None:
     bench = Bench()
     bench.online()
     bench.serve()
-    tip = commands.AddTip(client_id="ann", job_id="job", minor_units=250)
+    tip = Command(AddTipRequest(client_id="ann", job_id="job", minor_units=250))
     event = bench.do(tip)[0]
     assert [(leg.holder_id, leg.minor_units) for leg in event.tip_added.postings.legs] == [("ann", -250), ("bo", 250)]
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=50))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50)))
     assert bench.job().money.tip_minor_units == 300
     with pytest.raises(NotYours):
-        bench.do(commands.AddTip(client_id="eve", job_id="job", minor_units=1))
+        bench.do(Command(AddTipRequest(client_id="eve", job_id="job", minor_units=1)))
     past = commands.PastJob(job=job_pb2.Job.FromString(bench.job().SerializeToString()))
     bench.wait(8000)
     bench.place("another")
     assert "job" not in queries.jobs(bench.market)
-    late = bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=50, past=past))[0]
+    late = bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))[0]
     assert late.tip_added.job.money.tip_minor_units == 350
     bench.wait(15 * 86_400)
     with pytest.raises(WrongState, match="over"):
-        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=50, past=past))
+        bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))
 
 
 def test_a_job_can_have_ten_tips() -> None:
@@ -324,7 +327,7 @@ def test_a_job_can_have_ten_tips() -> None:
     bench.online()
     bench.serve()
     for _ in range(10):
-        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=1))
+        bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=1)))
     with pytest.raises(WrongState, match="at most 10 tips"):
-        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=1))
+        bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=1)))
     assert bench.job().money.tip_minor_units == 10

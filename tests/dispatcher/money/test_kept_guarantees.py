@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import Bench
 
 AFTER_A_PERIOD_S = 15 * 86_400
@@ -17,7 +19,7 @@ AFTER_A_PERIOD_S = 15 * 86_400
 
 def publish(bench: Bench, chosen: policy_pb.Policy) -> None:
     chosen.ClearField("notice_period")
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
 
 
 def guaranteed(per_online_hour: int) -> policy_pb.Policy:
@@ -36,7 +38,7 @@ def test_a_new_policy_can_raise_the_guarantee_of_a_shift_and_not_lower_it(after,
     if is_restored:
         bench.market = Market.restore(bench.market.snapshot())
     bench.wait(3600)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert queries.courier(bench.market, "bo").shift_pay_minor_units == pay
     publish(bench, guaranteed(after))
     assert not bench.market.snapshot().earlier_policies
@@ -48,7 +50,7 @@ def test_a_guarantee_that_was_raised_during_a_shift_stays() -> None:
     publish(bench, guaranteed(3000))
     bench.wait(8 * 3600)
     publish(bench, guaranteed(1000))
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert queries.courier(bench.market, "bo").shift_pay_minor_units == 24_000
 
 
@@ -151,7 +153,7 @@ def test_the_guarantees_at_an_upgrade_stay(source) -> None:
     bench = upgraded(before.log, source)
     publish(bench, with_both(1000))
     publish(bench, policy.load("plain"))
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert queries.courier(bench.market, "bo").shift_pay_minor_units == 2000
     bench.wait(AFTER_A_PERIOD_S)
     (period,) = settled(bench)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.languages.reasons import sentence_of
@@ -19,6 +19,8 @@ from geo.positions.cells import CellGrid, cell_at, cells_at
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import HERE, Bench, spec
 
 CENTRE = h3.latlng_to_cell(*HERE, 8)
@@ -177,7 +179,7 @@ def test_the_courier_gets_the_policys_share_of_surge() -> None:
     ratio = job.surge.demand / (job.surge.supply + 2.0)
     assert ratio > 1.2  # the job records demand and supply
     for number in range(30):
-        bench.do(commands.CancelJob(job_id=f"crowd-{number}", client_id=f"client-{number}"))
+        bench.do(Command(CancelJobRequest(job_id=f"crowd-{number}", client_id=f"client-{number}")))
     bench.online()
     bench.round()
     offer = next(iter(queries.offers(bench.market).values()))
@@ -192,11 +194,11 @@ def test_the_courier_gets_the_policys_share_of_surge() -> None:
 
 def test_placed_jobs_and_quotes_keep_their_price() -> None:
     bench = Bench()
-    bench.do(commands.QuoteJob(job_id="quote", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
     quoted = bench.job("quote").fare.total.minor_units
     crowded(bench)
     ticks(bench, 4)
-    bench.do(commands.AcceptQuote(quote_id="quote", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="quote", client_id="ann")))
     assert bench.job("quote").fare.total.minor_units == quoted
     assert bench.place("new").fare.total.minor_units > quoted
 
@@ -212,7 +214,7 @@ def test_an_emergency_cap_applies_only_in_its_zone_and_period() -> None:
     cap.start_time.CopyFrom(timestamp(bench.now))
     cap.end_time.CopyFrom(timestamp(bench.now + 3600 * SECOND))
     chosen.surge.emergency_caps.add(zone="elsewhere", cap_percent=100, reason="not here")
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
     crowded(bench)
     ticks(bench, 4)
     capped = bench.place("capped")
@@ -227,10 +229,10 @@ def test_an_emergency_cap_needs_no_notice_period() -> None:
     chosen = policy.load("colorado")
     bench = Bench(chosen)
     chosen.surge.emergency_caps.add(cap_percent=100, reason="flood")
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
     assert queries.policy(bench.market).surge.emergency_caps[0].reason == "flood"
     chosen.surge.cap_percent = 200
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
     assert (queries.policy(bench.market).version, queries.announced_policy(bench.market) is None) == (2, False)
 
 

@@ -14,7 +14,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, PolicyError
 from dispatcher.core.times import SECOND
 from dispatcher.explain.decisions import explain
@@ -28,6 +28,10 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 from services.worker.methods.statements import WorkRecords, phases_of, statement
 from tests.sizes import costly
 from tests.support.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
@@ -126,7 +130,7 @@ class Day:
         self.kinds = [tariff.kind for tariff in chosen.fares]
         self.refused: list[str] = []
 
-    def try_(self, command: commands.Command) -> list[events_pb.Event]:
+    def try_(self, command: Command) -> list[events_pb.Event]:
         """Run a command. A refusal is fine, and any other exception fails the test."""
         try:
             return self.bench.do(command)
@@ -141,7 +145,7 @@ class Day:
             self._rounds()
             if number and then is not None:
                 notice_s = queries.policy(self.bench.market).notice_period.seconds
-                self.try_(commands.SetPolicy(policy=then, operator_id="olu"))
+                self.try_(Command(SetPolicyRequest(policy=then, operator_id="olu")))
                 self.bench.wait(notice_s + 1)
                 assert queries.policy(self.bench.market).version == 2 or "CAP_TOO_FAR" in self.refused
                 self._rounds()
@@ -189,7 +193,9 @@ class Day:
                 for step, seconds in (("ARRIVED", 400), ("PICKED_UP", 900), ("COMPLETED", 0)):
                     if step == "COMPLETED":
                         for kind in (1, 4):
-                            self.try_(commands.AddExpense(courier_id=courier, job_id=job_id, kind=kind, minor_units=1))
+                            self.try_(
+                                Command(AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=1))
+                            )
                     try:
                         self.bench.progress(step, job_id, courier)
                     except DispatchError as error:
@@ -200,11 +206,13 @@ class Day:
         for job in list(queries.jobs(self.bench.market).values()):
             if job.state == job_pb2.JOB_STATE_COMPLETED:
                 for rater, rater_id in ((job_pb2.ACTOR_CLIENT, job.client_id), (job_pb2.ACTOR_COURIER, job.courier_id)):
-                    rating = rating_pb.Rating(job_id=job.job_id, rater=rater, rater_id=rater_id, stars=1 + 4 * number)
-                    self.try_(commands.RateJob(rating=rating))
-                self.try_(commands.AddTip(client_id=job.client_id, job_id=job.job_id, minor_units=1_000_000_000))
+                    rating = rating_pb.RateJobRequest(
+                        job_id=job.job_id, rater=rater, rater_id=rater_id, stars=1 + 4 * number
+                    )
+                    self.try_(Command(rating))
+                self.try_(Command(AddTipRequest(client_id=job.client_id, job_id=job.job_id, minor_units=1_000_000_000)))
             elif job.state == job_pb2.JOB_STATE_QUEUED:
-                self.try_(commands.CancelJob(job_id=job.job_id, client_id=job.client_id))
+                self.try_(Command(CancelJobRequest(job_id=job.job_id, client_id=job.client_id)))
         self._place(f"b{number}")
 
     def _tick(self) -> None:
@@ -215,24 +223,26 @@ class Day:
             bench.wait(120)
 
     def _review(self) -> None:
-        self.try_(commands.OpenReview(operator_id="olu", subject_id="bo", statement="a complaint"))
+        self.try_(Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
         for reviewer in ("ria", "rex", "ray"):
-            for event in self.try_(commands.ClaimReview(reviewer_id=reviewer)):
-                decided = commands.DecideReview(
-                    reviewer_id=reviewer,
-                    review_id=event.review_claimed.review_id,
-                    outcome=2,
-                    reason="heard both sides",
+            for event in self.try_(Command(ClaimReviewRequest(reviewer_id=reviewer))):
+                decided = Command(
+                    DecideReviewRequest(
+                        reviewer_id=reviewer,
+                        review_id=event.review_claimed.review_id,
+                        outcome=2,
+                        reason="heard both sides",
+                    )
                 )
                 self.try_(decided)
 
     def _end(self) -> None:
         bench = self.bench
         for courier in COURIERS:
-            self.try_(commands.GoOffline(courier_id=courier))
+            self.try_(Command(GoOfflineRequest(courier_id=courier)))
         bench.wait(30 * 86_400)
         bench.round()
-        self.try_(commands.SetPolicy(policy=queries.policy(bench.market), operator_id="olu"))
+        self.try_(Command(SetPolicyRequest(policy=queries.policy(bench.market), operator_id="olu")))
         for book in (queries.rating_book(bench.market, person) for person in (COURIERS[0], "nobody")):
             for person in book.rated:
                 assert np.isfinite(book.score(person, bench.now / SECOND, queries.score_rules(bench.market)))

@@ -13,10 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.fuzz.contract import paths_of
 from tests.support.kit import Bench
 
@@ -60,7 +61,7 @@ def test_a_market_keeps_a_currency_that_no_file_can_choose() -> None:
     chosen.currency_code = "ZZZ"
     bench = Bench(chosen)
     chosen.offers.time_to_answer.seconds += 1
-    bench.do(commands.SetPolicy(policy=policy.checked(chosen), operator_id="op"))
+    bench.do(Command(SetPolicyRequest(policy=policy.checked(chosen), operator_id="op")))
     assert queries.policy(bench.market).offers == chosen.offers
 
 

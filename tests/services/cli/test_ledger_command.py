@@ -8,10 +8,13 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.log.files import write_log
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from services.cli.main import app
 from tests.support.kit import Bench
 
@@ -21,13 +24,13 @@ def worked() -> Bench:
     bench = Bench()
     bench.online()
     bench.serve()
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=300))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
     bench.place("second")
     bench.round()
     bench.answer(bench.job("second").offer_id)
     bench.wait(200)
-    bench.do(commands.CancelJob(job_id="second", client_id="ann"))
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(CancelJobRequest(job_id="second", client_id="ann")))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     return bench
 
 

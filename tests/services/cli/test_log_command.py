@@ -11,6 +11,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.ids import set_deciders
 from dispatcher.core.messages import copied
 from dispatcher.log.ack_log import write_ack_log
@@ -23,6 +24,8 @@ from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
 from services.cli.main import app
 from tests.support.kit import SECRET, Bench, call_by, spec
 
@@ -34,27 +37,31 @@ def worked() -> Bench:
     bench = Bench()
     bench.online("bo-the-courier")
     request = call_by("ann-the-client", "place-1")
-    bench.do(commands.PlaceJob(request=request, job_id="job", client_id="ann-the-client", spec=bench_spec()))
+    bench.do(Command(PlaceJobRequest(client_id="ann-the-client", spec=bench_spec()), item_id="job", identity=request))
     bench.round()
     bench.answer(bench.job().offer_id, "bo-the-courier")
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         bench.progress(step, "job", "bo-the-courier")
-    rating = rating_pb.Rating(
+    rating = rating_pb.RateJobRequest(
         job_id="job", rater=1, rater_id="ann-the-client", stars=1, comment="rude words", tags=["safety"]
     )
-    bench.do(commands.RateJob(rating=rating))
+    bench.do(Command(rating))
     bench.do(
-        commands.SetBlock(
-            client_id="ann-the-client", courier_id="bo-the-courier", blocked=True, operator_id="olu", reason="asked"
+        Command(
+            SetBlockRequest(
+                client_id="ann-the-client", courier_id="bo-the-courier", blocked=True, operator_id="olu", reason="asked"
+            )
         )
     )
     review_id = next(iter(queries.reviews(bench.market)))
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
-    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
-    bench.do(commands.OpenReview(operator_id="olu", subject_id="bo-the-courier", statement="a second complaint"))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    bench.do(Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides")))
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id="bo-the-courier", statement="a second complaint")))
     bench.do(
-        commands.RecordAccess(
-            reader_id="olu", role="operator", method="CourierService/GetCourier", subject_ids=("bo-the-courier",)
+        Command(
+            commands.RecordAccess(
+                reader_id="olu", role="operator", method="CourierService/GetCourier", subject_ids=("bo-the-courier",)
+            )
         )
     )
     return bench

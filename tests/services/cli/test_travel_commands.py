@@ -11,11 +11,12 @@ from google.protobuf import json_format
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.log.files import read_log, write_log
 from dispatcher.market.queries.logged_trips import trips_of_log
 from geo.travel.models import Profile
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from services.cli.main import app
 from tests.support.kit import HERE, Bench
 from tests.support.street_maps import BLOCK_M, MPS, StreetMap
@@ -92,7 +93,7 @@ def test_each_trip_is_compared_with_the_roads_of_its_vehicle(tmp_path, vehicles)
         bench.online(name, vehicle_type=types_pb.VehicleType.Value(f"VEHICLE_TYPE_{name}"))
         trip_s = 1.25 * 8 * BLOCK_M / MPS[Profile[name]]
         bench.serve(f"j{number}", name, trip_s, dropoff=end, kind=types_pb.JOB_KIND_DELIVERY)
-        bench.do(commands.GoOffline(courier_id=name))
+        bench.do(Command(GoOfflineRequest(courier_id=name)))
     write_log(tmp_path / "log", bench.log)
     found = json.loads(run("fit", tmp_path / "log", "--roads", roads.path, "--json").stdout)
     assert found["roads"]["speed_factors"] == pytest.approx([1 / 1.25] * 24, rel=0.05)

@@ -9,9 +9,10 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from gig.v1 import people_service_pb2 as people_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.events_pb2 import Event
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.reports.evidence import Collector
@@ -47,7 +48,7 @@ class Calendar(Bench):
         self.now = int(datetime.fromisoformat(time).replace(tzinfo=PARIS).timestamp()) * SECOND
 
     def offline(self, courier_id: str) -> None:
-        self.do(commands.GoOffline(courier_id=courier_id))
+        self.do(Command(GoOfflineRequest(courier_id=courier_id)))
 
     def shift(self, start: str, end: str, *courier_ids: str, jobs: int = 0) -> None:
         """Let couriers work until the end. First each one does some jobs alone."""
@@ -64,5 +65,5 @@ class Calendar(Bench):
             self.offline(courier_id)
 
     def employ(self, person_id: str, status: str) -> None:
-        change = people_pb.SetProfileRequest(employment_status=f"EMPLOYMENT_STATUS_{status}")
-        self.do(commands.SetProfile(person_id=person_id, change=change, operator_id="olu"))
+        change = people_pb.SetProfileRequest(person_id=person_id, employment_status=f"EMPLOYMENT_STATUS_{status}")
+        self.do(Command(change, caller_id="olu"))

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction.people import Erased
@@ -21,6 +21,7 @@ from dispatcher.measures.catalogue.automation.contests import CONTEST
 from dispatcher.measures.report import as_data, reading_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.reports.files import file_of
 from services.reports.request import Kind, Status
 from tests.services.reports.markets import PARIS, Calendar, busy_log, report
@@ -84,12 +85,12 @@ def test_a_steady_worker_has_the_same_weekly_hours_in_every_period(start: int, l
 def test_a_change_that_leaves_the_floor_as_it_is_has_no_winners_and_no_losers(before, after, since) -> None:
     market, crew = Calendar(), [f"courier-{number}" for number in range(10)]
     market.policy.floor.per_online_hour = 2300
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at(f"2023-11-15T{24 - before}:00")
     for courier_id in crew:
         market.online(courier_id)
     market.at("2023-11-16T00:00")
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at(f"2023-11-16T0{after}:00")
     for courier_id in crew:
         market.offline(courier_id)
@@ -101,7 +102,7 @@ def test_late_pay_counts_in_the_period_in_which_it_is_booked() -> None:
     market = Calendar()
     market.policy.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
     market.policy.floor.engaged.per_hour = 100_000
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2023-11-15T08:00", "2023-11-15T09:00", "bo", jobs=1)
     market.wait(15 * 86_400)
     periods = {}, {"until": FIRST}, {"since": FIRST + timedelta(1)}
@@ -115,7 +116,7 @@ def test_a_change_of_the_time_zone_loses_no_work(zone: str) -> None:
     market.shift("2023-11-15T08:00", "2023-11-15T22:00", "bo")
     market.at("2023-11-15T23:30")
     market.policy.time_zone = zone
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2023-11-18T08:00", "2023-11-18T09:00", "bo")
     figures = report(market.log, until=FIRST).figures
     assert (figures.total.online_hours, figures.working_days, len(figures.changes)) == (14, 1, 1)
@@ -187,7 +188,7 @@ def test_later_work_leaves_the_hash_of_a_closed_period_unchanged() -> None:
     before = report(market.log, until=FIRST).evidence
     market.shift("2023-11-17T08:00", "2023-11-17T12:00", "cy", "bo", jobs=1)
     market.policy.notice.operator_name = "Couriers of the Seine"
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     after = report(market.log, until=FIRST).evidence
     assert (after.digest(), after.policy.notice.operator_name) == (before.digest(), "Couriers of the Seine")
     assert before.open_us == 110 * HOUR_US // 60  # from the end of the job at 22:10

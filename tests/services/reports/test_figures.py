@@ -11,16 +11,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
+from dispatcher.core.times import timestamp
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.reports.evidence import Person
 from services.reports.figures import pooled
 from services.reports.files import file_of
 from services.reports.request import Kind
 from tests.services.reports.markets import Calendar, busy_log, report
 from tests.sizes import costly
-from tests.support.kit import north
+from tests.support.kit import intervention, north
 
 
 @given(st.lists(st.integers(1, 25), max_size=6))
@@ -80,7 +82,9 @@ def test_no_public_pay_line_is_that_of_a_few_people_and_the_lines_still_add_up(a
     market, names = Calendar(), [f"rider-{number}" for number in range(12)]
     market.shift("2023-11-15T06:00", "2023-11-15T18:00", *names, jobs=1)
     for name in names[:adjusted]:
-        market.do(commands.AdjustPay(operator_id="olu", reason="a long wait", courier_id=name, minor_units=7))
+        market.do(
+            intervention("adjust_pay", name, operator_id="olu", reason="a long wait", adjustment={"minor_units": 7})
+        )
     full, public = (report(market.log, public=public).figures.counts["pay"] for public in (False, True))
     assert full["adjustment"] == 7 * adjusted
     assert (7 * adjusted in public.values()) == (adjusted >= 10)
@@ -109,7 +113,7 @@ def one_offer(idle_weight: float, solver: int = policy_pb.SOLVER_UNSPECIFIED) ->
     market = Calendar()
     market.policy.matching.weights.CopyFrom(policy_pb.CostWeights(pickup_time=1, courier_waiting=idle_weight))
     market.policy.matching.solver = solver or market.policy.matching.solver
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at("2023-11-15T08:00")
     market.online("patient", north(400))
     market.at("2023-11-15T08:10")
@@ -135,19 +139,25 @@ def test_no_importance_is_claimed_for_a_solver_that_ignores_the_parameters_or_fo
     assert report(one_offer(0.5, policy_pb.SOLVER_GREEDY_NEAREST).log, Kind.NOTICE).figures.terms == []
     market = one_offer(0.5)
     market.policy.notice.contact = "Desk 3"
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     assert report(market.log, Kind.NOTICE).figures.terms
     market.policy.matching.weights.pickup_time = 2
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     assert b"is not measured" in file_of(report(market.log, Kind.NOTICE), "html", "en")
 
 
 def test_the_notice_names_the_contact_and_an_announced_change_until_it_takes_effect() -> None:
     market = Calendar()
     market.policy.notice.contact = "Desk <b>3</b>"
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu"))
+    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.policy.pays[0].base = 777
-    market.do(commands.SetPolicy(policy=market.policy, operator_id="olu", effective_us=market.now + 86_400 * 10**6))
+    market.do(
+        Command(
+            SetPolicyRequest(
+                policy=market.policy, operator_id="olu", effective_time=timestamp(market.now + 86_400 * 10**6)
+            )
+        )
+    )
     before = file_of(report(market.log, Kind.NOTICE), "html", "en").decode()
     market.wait(86_401)
     after = file_of(report(market.log, Kind.NOTICE), "html", "en").decode()

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
@@ -21,6 +21,8 @@ from gig.v1 import job_pb2
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.worker.host.live_jobs import Column
 from services.worker.views.board import CANDIDATES, groups_of
 from tests.support.hand_market import HandMarket, hand_market
@@ -43,18 +45,18 @@ async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
         yield market
 
 
-async def do(market: HandMarket, command: commands.Command) -> None:
+async def do(market: HandMarket, command: Command) -> None:
     await market.host.served.submit(command, lambda _market: None)
 
 
 async def place(market: HandMarket, job_id: str, **more: Any) -> None:
     wanted = spec(SHOP, DOOR, **more)
     wanted.kind = "JOB_KIND_DELIVERY"
-    await do(market, commands.PlaceJob(job_id=job_id, client_id="shop", spec=wanted))
+    await do(market, Command(PlaceJobRequest(client_id="shop", spec=wanted), item_id=job_id))
 
 
 async def online(market: HandMarket, courier_id: str, north: float = 0.0) -> None:
-    await do(market, commands.GoOnline(courier_id=courier_id, online=go_online((SHOP[0] - north, SHOP[1]))))
+    await do(market, Command(GoOnlineRequest(courier_id=courier_id, online=go_online((SHOP[0] - north, SHOP[1])))))
 
 
 async def assign(market: HandMarket, job_id: str, courier_id: str, mode: str = "AGREED") -> None:
@@ -100,7 +102,7 @@ async def test_the_board_has_jobs_by_state_and_couriers_with_the_jobs_of_their_p
     await online(market, "cy")
     await assign(market, "taken", "bo")
     await assign(market, "offered", "cy", "OFFER")
-    await do(market, commands.CancelJob(job_id="cancelled", client_id="shop", reason=""))
+    await do(market, Command(CancelJobRequest(job_id="cancelled", client_id="shop", reason="")))
     found = await board(market)
     assert groups(found) == {
         "waiting": ["waits"],
@@ -178,7 +180,7 @@ async def test_only_the_nearest_couriers_are_compared(market) -> None:
 async def test_a_job_that_has_ended_has_no_candidates(market) -> None:
     await place(market, "gone")
     await online(market, "bo")
-    await do(market, commands.CancelJob(job_id="gone", client_id="shop", reason=""))
+    await do(market, Command(CancelJobRequest(job_id="gone", client_id="shop", reason="")))
     with pytest.raises(grpc.aio.AioRpcError, match="is cancelled"):
         await candidates(market, "gone")
 

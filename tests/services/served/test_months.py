@@ -18,7 +18,7 @@ from hypothesis import HealthCheck, example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.events import WITH_POSTINGS
 from dispatcher.core.times import SECOND
@@ -28,15 +28,18 @@ from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.months import AMOUNTS
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, months_pb2
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from gig.v1.months_pb2 import ListMonthLinesRequest
 from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, SettleAccountRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 from services.client import AsyncOperatorClient, AsyncRiderClient, CallError
 from services.worker.methods import months
 from tests.services.served.test_held_money import decide
 from tests.sizes import costly
 from tests.support.broken import HandClock
 from tests.support.hand_market import HandMarket, hand_market
-from tests.support.kit import HERE, spec
+from tests.support.kit import HERE, intervention, spec
 from tests.support.signing import WALLET
 from tests.support.stream import go_online
 
@@ -54,37 +57,37 @@ class Coop:
     olu: AsyncOperatorClient
     jobs: list[tuple[str, str]] = field(default_factory=list)
 
-    async def do(self, command: commands.Command) -> None:
+    async def do(self, command: Command) -> None:
         await self.market.host.served.submit(command, lambda _market: None)
 
     async def serve(self, client_id: str = "shop", end: str = "COMPLETED", **more: Any) -> str:
         """Let Bo do one job in a shift of its own. ``end``: a step, or CANCELLED, or EXPENSE before the completion."""
         job_id = f"job-{len(self.jobs) + 1}"
         self.jobs.append((job_id, client_id))
-        await self.do(commands.GoOnline(courier_id="bo", online=go_online(HERE)))
-        await self.do(commands.PlaceJob(job_id=job_id, client_id=client_id, spec=spec(**more)))
+        await self.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE))))
+        await self.do(Command(PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
         await self.market.round()
         offer_id = queries.job(self.market.host.served.market, job_id).offer_id
         answer = courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        await self.do(commands.AnswerOffer(courier_id="bo", answer=answer))
+        await self.do(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
         await self.report(job_id, "ARRIVED" if end == "CANCELLED" else "PICKED_UP")
         self.market.clock.wait(400)
         if end == "EXPENSE":
             toll = job_pb2.EXPENSE_KIND_TOLL
-            await self.do(commands.AddExpense(courier_id="bo", job_id=job_id, kind=toll, minor_units=250))
+            await self.do(Command(AddExpenseRequest(courier_id="bo", job_id=job_id, kind=toll, minor_units=250)))
         if end == "CANCELLED":
-            await self.do(commands.CancelJob(job_id=job_id, client_id=client_id))
+            await self.do(Command(CancelJobRequest(job_id=job_id, client_id=client_id)))
         else:
             await self.report(job_id, "COMPLETED" if end == "EXPENSE" else end)
-        await self.do(commands.GoOffline(courier_id="bo"))
+        await self.do(Command(GoOfflineRequest(courier_id="bo")))
         return job_id
 
     async def report(self, job_id: str, step: str) -> None:
         progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-        await self.do(commands.ReportProgress(courier_id="bo", progress=progress))
+        await self.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
 
     async def tip(self, job_id: str, client_id: str = "shop") -> None:
-        await self.do(commands.AddTip(client_id=client_id, job_id=job_id, minor_units=300))
+        await self.do(Command(AddTipRequest(client_id=client_id, job_id=job_id, minor_units=300)))
 
     async def go_to(self, month: str, seconds: float = 0) -> None:
         """Let time pass until some seconds after the start of a month, unless it is later already."""
@@ -143,7 +146,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
         case ("refund",):
             await coop.olu.intervene("INTERVENTION_KIND_REFUND", "cold", job_ids=[job_id], refund_minor_units=150)
         case ("adjust",):
-            await coop.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))
+            await coop.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
         case ("release",) if queries.reviews(coop.market.host.served.market):
             await decide(coop.market, f"ria-{number}", "OVERTURNED")
         case ("erase",) if not queries.reviews(coop.market.host.served.market):
@@ -257,7 +260,7 @@ async def test_nothing_is_settled_if_an_amount_has_changed_since_it_was_shown(co
     async with coop() as here:
         await here.serve()
         shown = await here.olu.month()
-        await here.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))
+        await here.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
         with pytest.raises(CallError, match="nothing was settled, because the month of 'bo' has changed"):
             await here.olu.settle_month(shown.month, shown.periods, "paid")
         assert await settled_periods(here) == set()

@@ -7,7 +7,7 @@ import pytest
 from google.protobuf.duration_pb2 import Duration
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import queries
 from dispatcher.market.state.set_aside import SetAside
@@ -16,6 +16,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import spec
 from tests.support.signing import caller
@@ -159,7 +160,7 @@ async def test_a_new_courier_counts_as_heard_and_seen_before_the_shift_is_durabl
         market.clock.wait(2 * LIMIT_S)
         host, now = market.host, market.clock.now()
         host.served.apply_and_append(
-            host.market.decide(commands.GoOnline(courier_id="bo", online=go_online(HERE)), now)
+            host.market.decide(Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE))), now)
         )
         assert host.memory.pending
         assert not host.positions.stale_online(now)

@@ -16,11 +16,14 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.core import commands
-from dispatcher.core.times import SECOND
+from dispatcher.core.commands import Command
+from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.calls.caller import COURIER, OPERATOR, REPRESENTATIVE, RESEARCHER, ROLES
 from services.cli.main import app
 from services.reports.request import Kind
@@ -47,22 +50,22 @@ async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
 async def work(market: HandMarket, couriers: int) -> None:
     """Let each of some couriers do one job in a shift."""
 
-    async def do(command: commands.Command) -> None:
+    async def do(command: Command) -> None:
         await market.host.served.submit(command, lambda _market: None)
 
     for number in range(couriers):
         courier_id, job_id = f"courier-{MARK}-{number}", f"job-{market.clock.now()}"
-        await do(commands.GoOnline(courier_id=courier_id, online=go_online(HERE)))
-        await do(commands.PlaceJob(job_id=job_id, client_id=f"client-{MARK}-{number}", spec=spec()))
+        await do(Command(GoOnlineRequest(courier_id=courier_id, online=go_online(HERE))))
+        await do(Command(PlaceJobRequest(client_id=f"client-{MARK}-{number}", spec=spec()), item_id=job_id))
         await market.round()
         offer_id = queries.job(market.host.served.market, job_id).offer_id
         answer = courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        await do(commands.AnswerOffer(courier_id=courier_id, answer=answer))
+        await do(Command(AnswerOfferRequest(courier_id=courier_id, answer=answer)))
         for step in ("PICKED_UP", "COMPLETED"):
             progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-            await do(commands.ReportProgress(courier_id=courier_id, progress=progress))
+            await do(Command(ReportProgressRequest(courier_id=courier_id, progress=progress)))
             market.clock.wait(400)
-        await do(commands.GoOffline(courier_id=courier_id))
+        await do(Command(GoOfflineRequest(courier_id=courier_id)))
 
 
 async def get(
@@ -102,18 +105,20 @@ async def test_a_representative_gets_figures_once_ten_people_have_worked(market:
 
 
 async def test_couriers_share_a_notice_until_the_rules_change_or_an_hour_has_passed(market: HandMarket) -> None:
-    async def after(command: commands.Command | None) -> str:
+    async def after(command: Command | None) -> str:
         if command:
             await market.host.served.submit(command, lambda _market: None)
         return (await data(market, COURIER, Kind.NOTICE))["stamp"]
 
     chosen, later_us = queries.policy(market.host.served.market), market.clock.now() + 86_400 * SECOND
     stamps = [await after(None)]
-    assert await after(commands.GoOnline(courier_id="bo", online=go_online(HERE))) == stamps[0]
+    assert await after(Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE)))) == stamps[0]
     market.clock.wait(3600)
     stamps.append(await after(None))
-    stamps.append(await after(commands.SetPolicy(policy=chosen, operator_id="olu")))
-    stamps.append(await after(commands.SetPolicy(policy=chosen, operator_id="olu", effective_us=later_us)))
+    stamps.append(await after(Command(SetPolicyRequest(policy=chosen, operator_id="olu"))))
+    stamps.append(
+        await after(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(later_us))))
+    )
     assert len(set(stamps)) == 4
     with pytest.raises(grpc.aio.AioRpcError, match="last_month: must be empty"):
         await get(market, COURIER, Kind.NOTICE, last_month="2028-01")

@@ -15,10 +15,11 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DamagedLog, DispatchError, MarketHeld, StaleWriter
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.settings import Settings
 from services.worker.market_host import MarketConfig, MarketHost
@@ -44,7 +45,7 @@ class Process:
         self.served, self.registry = served, registry
 
     async def place(self, market_id: str, job_id: str) -> None:
-        command = commands.PlaceJob(job_id=job_id, client_id="ann", spec=spec((40.75, -73.98), (40.76, -73.97)))
+        command = Command(PlaceJobRequest(client_id="ann", spec=spec((40.75, -73.98), (40.76, -73.97))), item_id=job_id)
         await self.served.runtimes[market_id].host.served.submit(command, lambda _market: None)
 
     def jobs(self, market_id: str) -> set[str]:

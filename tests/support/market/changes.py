@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command, SeenAt
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
-from tests.support.kit import Bench, place_at
+from gig.v1.courier_service_pb2 import AnswerChangeRequest
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
+from tests.support.kit import Bench, Phone, place_at
 
 FIRST, ELSEWHERE, FAR = (40.753, -73.985), (40.77, -73.96), (40.85, -73.90)
 # About 30 m from THERE.
@@ -26,23 +28,29 @@ def quote(
     client_id: str = "ann",
     **more: object,
 ) -> job_pb2.JobChange:
-    wanted = None if stops is None else tuple(stops)
-    bench.do(commands.QuoteChange(client_id=client_id, job_id=job_id, stops=wanted, dropoff=to, **more))
+    wanted, live = None if stops is None else {"stops": stops}, Phone(more.pop("seen", None))
+    bench.do(
+        Command(QuoteChangeRequest(client_id=client_id, job_id=job_id, dropoff=to, stops=wanted, **more), live=live)
+    )
     change = job_pb2.JobChange()
     change.CopyFrom(bench.job(job_id).change)
     return change
 
 
-def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann", **more: object) -> job_pb2.Job:
-    bench.do(commands.ChangeJob(client_id=client_id, job_id=change.job_id, change_id=change.change_id, **more))
+def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann", seen: SeenAt | None = None) -> job_pb2.Job:
+    bench.do(
+        Command(
+            ChangeJobRequest(client_id=client_id, job_id=change.job_id, change_id=change.change_id), live=Phone(seen)
+        )
+    )
     return bench.job(change.job_id)
 
 
 def answer(
-    bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "", **more: object
+    bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "", seen: SeenAt | None = None
 ) -> job_pb2.Job:
     sent = courier_pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=value, reason=reason)
-    bench.do(commands.AnswerChange(courier_id="bo", answer=sent, **more))
+    bench.do(Command(AnswerChangeRequest(courier_id="bo", answer=sent), live=Phone(seen)))
     return bench.job(change.job_id)
 
 

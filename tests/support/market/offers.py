@@ -6,6 +6,7 @@ import numpy as np
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.market import Market, queries
 from geo.travel.roads.model import Roads
@@ -66,7 +67,7 @@ class Airport(Bench):
     def seen(self, **zones: int) -> list:
         """Report couriers in a queue zone (its index) or outside (-1)."""
         numbers = np.array([queries.courier_number(self.market, name) for name in zones], np.int64)
-        return self.do(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64)))
+        return self.do(Command(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64))))
 
     def line(self) -> list[str]:
         return list(self.market.state.zone_queues.get("airport", ()))

@@ -6,12 +6,14 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, micros, timestamp
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as pb
+from gig.v1.courier_service_pb2 import ConfirmReservationRequest
+from gig.v1.series_pb2 import CreateSeriesRequest
 from tests.support.kit import Bench, spec
 
 MINUTE, HOUR = 60, 3600
@@ -36,7 +38,7 @@ def reserved(bench: Bench, courier_id: str = "bo", **more: object) -> job_pb2.Jo
 
 
 def confirm(bench: Bench, courier_id: str = "bo", job_id: str = "job") -> list[events_pb.Event]:
-    return bench.do(commands.ConfirmReservation(courier_id=courier_id, job_id=job_id))
+    return bench.do(Command(ConfirmReservationRequest(courier_id=courier_id, job_id=job_id)))
 
 
 def until_pickup(bench: Bench, left_s: float, job_id: str = "job") -> list[events_pb.Event]:
@@ -74,7 +76,7 @@ def repeated(rule: str, first: str = "2023-11-15T07:45", **more: object) -> dict
 def created(rule: str, first: str = "2023-11-15T07:45", bench: Bench | None = None, **more: object) -> Bench:
     """Return a market with the series "run" of Ann."""
     bench = bench or Bench()
-    bench.do(commands.CreateSeries(series_id="run", **repeated(rule, first, **more)))
+    bench.do(Command(CreateSeriesRequest(**repeated(rule, first, **more)), item_id="run"))
     return bench
 
 

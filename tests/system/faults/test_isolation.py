@@ -9,21 +9,23 @@ from hypothesis import HealthCheck, given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.projections import Rows
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore
 from dispatcher.market import queries
 from dispatcher.market.engine import apply as engine
-from dispatcher.market.engine.market import _DECIDERS
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds import problem, surge, unfilled
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import RULES
 from dispatcher.measures import Measures
 from geo.units import to_e7
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from matching.solve import round as solving
 from services.worker.failures import Loop
 from services.worker.streams import messages
@@ -184,7 +186,7 @@ async def test_silent_couriers_go_offline_although_one_of_them_fails(pool, couri
     async with broken_market(pool) as market:
         await market.online()
         market.clock.wait(10_000)
-        with breaking((_DECIDERS, commands.GoOffline, lambda _state, command, *_rest: command.courier_id in bad)):
+        with breaking((RULES, commands.EndSilentShift, lambda _state, request, *_rest: request.courier_id in bad)):
             await market.tick()
             await market.is_back()
             assert set(market.host.measures.records.online) == bad
@@ -241,7 +243,7 @@ async def test_rows_lost_in_a_crash_of_the_database_are_written_again(pool) -> N
         generation = market.host.memory.generation
         await pool.execute(query("reset_tables"), market.host.market_id)
         with suppress(MarketUnavailable):
-            await market.do(commands.PlaceJob(job_id=f"j{JOBS - 1}", client_id="client", spec=spec()))
+            await market.do(Command(PlaceJobRequest(client_id="client", spec=spec()), item_id=f"j{JOBS - 1}"))
             await market.host.served.current_tables()
         await market.is_back()
         assert await tabled(market) == ALL_JOBS
@@ -314,7 +316,7 @@ async def test_an_event_that_the_log_refuses_stops_neither_the_market_nor_its_lo
             market.clock.wait(2)
             # The market pauses before it loads from its log again.
             await market.is_back()
-            wanted = commands.PlaceJob(job_id="j1", client_id="client-1", spec=spec())
+            wanted = Command(PlaceJobRequest(client_id="client-1", spec=spec()), item_id="j1")
             await market.do(wanted)
             assert market.jobs(QUEUED) == {"j1"}
         assert not market.host.supervision.lost.done()

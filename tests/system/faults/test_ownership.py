@@ -15,6 +15,7 @@ import grpc
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import StaleWriter
 from dispatcher.log.locks import CHANNEL, Leases
 from dispatcher.log.ownership import MarketLock
@@ -23,6 +24,7 @@ from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import queries
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.load.processes.server import UNLIMITED, ServerFailed, ServerProcess, scratch_directory
 from services.local.postgres import EmbeddedPostgres
 from services.worker.market_host import MarketHost
@@ -105,8 +107,8 @@ async def pool(postgres: EmbeddedPostgres) -> AsyncIterator[asyncpg.Pool]:
 
 async def accepted(host: MarketHost, job_id: str) -> None:
     """Place the job once the market accepts commands."""
-    request = commands.Request("client", "ann", "PlaceJob", (job_id,), 1)
-    command = commands.PlaceJob(request=request, job_id=job_id, client_id="ann", spec=spec())
+    request = commands.Identity("client", "ann", "PlaceJob", (job_id,), 1)
+    command = Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=job_id, identity=request)
     await until_accepting(host)
     await host.served.submit(command, lambda _market: None)
 

@@ -13,7 +13,7 @@ import asyncpg
 import grpc
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.log.store import LogStore, open_pool
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
@@ -23,6 +23,7 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory
 from tests.support.broken import broken_market, broken_policy
 from tests.support.hosting import running_postgres
@@ -54,7 +55,7 @@ async def poisoned_log(pool: asyncpg.Pool, market_id: str) -> None:
     chosen.couriers.ClearField("silence_limit")
     async with broken_market(pool, market_id, chosen=chosen) as market:
         for job_id in ("saturated", "no-offer", "not-applied"):
-            command = commands.PlaceJob(job_id=job_id, client_id="eve", spec=spec())
+            command = Command(PlaceJobRequest(client_id="eve", spec=spec()), item_id=job_id)
             events = market.host.market.decide(command, market.clock.now())
             poison(events[0].job_placed.job)
             market.host.served.apply_and_append(events)

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.backup import BackupError, events_of, locked, parts_of
@@ -29,6 +29,7 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from load_tests.load.processes.server import scratch_directory, with_empty_database
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.cli.main import app
@@ -197,9 +198,11 @@ async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_dat
     await host.start()
     erasures = Erasures(host.erasure_parts, postgres.dsn)
     for job_id, client in (("one", person), ("two", "ann")):
-        placed = commands.PlaceJob(request=call_by(client, job_id), job_id=job_id, client_id=client, spec=spec())
+        placed = Command(
+            PlaceJobRequest(client_id=client, spec=spec()), item_id=job_id, identity=call_by(client, job_id)
+        )
         await host.served.submit(placed, Market.snapshot)
-        await host.served.submit(commands.CancelJob(job_id=job_id, client_id=client), Market.snapshot)
+        await host.served.submit(Command(CancelJobRequest(job_id=job_id, client_id=client)), Market.snapshot)
         assert (await done(*command))["replaces_earlier"] is False
     earlier = [(part.path, part.path.read_bytes()) for part in parts_of(folder)]
     assert len(earlier) == 2
@@ -212,7 +215,7 @@ async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_dat
     assert (whole.first, whole.last) == (1, after["sequence"])
     assert "Kept 2 replaced files" in (await run(*command)).stdout
     assert [(path, path.read_bytes()) for path, _ in earlier] == earlier
-    await host.served.submit(commands.PlaceJob(job_id="three", client_id="ann", spec=spec()), Market.snapshot)
+    await host.served.submit(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="three"), Market.snapshot)
     assert (await done(*command, "--delete-replaced"))["replaces_earlier"] is False
     assert sorted(folder.glob("erased-*")) == [part.path for part in parts_of(folder)]
     assert len(parts_of(folder)) == 2
@@ -229,8 +232,8 @@ async def test_a_backup_during_an_erasure_replaces_the_earlier_files(scratch, po
     command = "backup", str(scratch / "backup"), "--market", "erasing", "--database-url", postgres.dsn
     host = market_host(pool, "erasing")
     await host.start()
-    await host.served.submit(commands.PlaceJob(job_id="one", client_id="ann", spec=spec()), Market.snapshot)
-    await host.served.submit(commands.CancelJob(job_id="one", client_id="ann"), Market.snapshot)
+    await host.served.submit(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="one"), Market.snapshot)
+    await host.served.submit(Command(CancelJobRequest(job_id="one", client_id="ann")), Market.snapshot)
     await done(*command)
     reached, go_on = asyncio.Event(), asyncio.Event()
 

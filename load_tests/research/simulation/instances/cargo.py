@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from geo.travel.roads.model import Roads
@@ -25,6 +25,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.research.simulation.engine import Action, Priority, Simulation
 from load_tests.research.simulation.instances.log_summary import log_summary
 from load_tests.research.traces.cargo import DAY_START_US, CargoInstance, Customer, Vehicle, second_us
@@ -99,7 +101,7 @@ class CargoSimulation(Simulation):
             vehicle_type=types_pb.VEHICLE_TYPE_CAR, capacity=types_pb.Load(persons=vehicle.seats)
         )
         online = courier_pb.GoOnline(profile=profile, position=self._position(vehicle.node), may_reorder=True)
-        return lambda now: self.decide(commands.GoOnline(courier_id=vehicle.name, online=online), now)
+        return lambda now: self.decide(Command(GoOnlineRequest(courier_id=vehicle.name, online=online)), now)
 
     def _place(self, customer: Customer) -> Action:
         spec = job_pb.JobSpec(
@@ -113,7 +115,7 @@ class CargoSimulation(Simulation):
         if (promise := self.policy.matching.promise).HasField("pickup_within"):
             spec.pickup_before.CopyFrom(timestamp(second_us(customer.early) + span(promise.pickup_within)))
             spec.hard_pickup_window = True
-        command = commands.PlaceJob(job_id=customer.name, client_id=f"client-{customer.name}", spec=spec)
+        command = Command(PlaceJobRequest(client_id=f"client-{customer.name}", spec=spec), item_id=customer.name)
         return lambda now: self.decide(command, now)
 
     def _position(self, node: int) -> types_pb.Position:
@@ -185,7 +187,7 @@ class CargoSimulation(Simulation):
         steps = ("ARRIVED", "PICKED_UP") if is_pickup else ("COMPLETED",)
         for step in steps:
             progress = courier_pb.Progress(job_id=stop.job_id, step=f"PROGRESS_STEP_{step}")
-            self.decide(commands.ReportProgress(courier_id=name, progress=progress), now)
+            self.decide(Command(ReportProgressRequest(courier_id=name, progress=progress)), now)
         self._drive_on(name, now)
 
 

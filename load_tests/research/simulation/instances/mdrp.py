@@ -16,7 +16,7 @@ from typing import Any
 
 import numpy as np
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.messages import copied
 from dispatcher.core.times import MINUTE_US, duration, timestamp
@@ -30,6 +30,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.research.simulation.engine import Action, Priority, Simulation
 from load_tests.research.simulation.instances.log_summary import log_summary
 from load_tests.research.traces.errors import TraceError
@@ -105,10 +107,12 @@ class MdrpSimulation(Simulation):
     def _online(self, shift: Shift) -> Action:
         position = types_pb.Position(latitude=shift.y, longitude=shift.x)
         online = courier_pb.GoOnline(profile=PROFILE, position=position, shift_end=timestamp(minute_us(shift.off)))
-        return lambda now: self.decide(commands.GoOnline(courier_id=shift.name, online=online), now)
+        return lambda now: self.decide(Command(GoOnlineRequest(courier_id=shift.name, online=online)), now)
 
     def _offline(self, shift: Shift) -> Action:
-        return lambda now: self.decide(commands.GoOffline(courier_id=shift.name, reason="end of shift"), now)
+        return lambda now: self.decide(
+            Command(GoOfflineRequest(courier_id=shift.name, offline={"reason": "end of shift"})), now
+        )
 
     def _place(self, order: Order) -> Action:
         restaurant = self._instance.restaurants[order.restaurant]
@@ -119,7 +123,7 @@ class MdrpSimulation(Simulation):
             load=types_pb.Load(parcels=1),
             pickup_after=timestamp(minute_us(order.ready)),
         )
-        command = commands.PlaceJob(job_id=order.name, client_id=order.restaurant, spec=spec)
+        command = Command(PlaceJobRequest(client_id=order.restaurant, spec=spec), item_id=order.name)
 
         def place(now: int) -> None:
             try:
@@ -163,7 +167,7 @@ class MdrpSimulation(Simulation):
 
     def _report(self, delivery: Delivery, order: Order, minute: float, step: courier_pb.ProgressStep) -> None:
         progress = courier_pb.Progress(job_id=order.name, step=step)
-        command = commands.ReportProgress(courier_id=delivery.courier, progress=progress)
+        command = Command(ReportProgressRequest(courier_id=delivery.courier, progress=progress))
         self.schedule(minute_us(minute), Priority.PROGRESS, lambda now: self.decide(command, now))
 
     def _delivery(self, orders: tuple[Order, ...], courier: str, assigned: float) -> Delivery:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.money import minor_units_in
 from dispatcher.core.times import DAY_US, SECOND, span, timestamp
@@ -16,6 +16,8 @@ from dispatcher.market.job_model import lifecycle
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from load_tests.research.random_streams import RngStream, draw
 from load_tests.research.simulation.behaviour import choices
 from load_tests.research.simulation.behaviour.protocol import Cancel, Order, behaviour_of
@@ -78,20 +80,20 @@ class ClientRequests:
             self._rate_as_recorded(recorded, now)
         stars = 0 if self._ratings else choices.stars_given(self._scenario.behaviour, seed, row)
         if stars:
-            rating = rating_pb.Rating(job_id=job_id, rater=job_pb.ACTOR_CLIENT, rater_id=client_id, stars=stars)
-            self._decide(commands.RateJob(rating=rating), now)
+            rating = rating_pb.RateJobRequest(job_id=job_id, rater=job_pb.ACTOR_CLIENT, rater_id=client_id, stars=stars)
+            self._decide(Command(rating), now)
         if requests.tip_minor[row] > 0:
             amount = requests.tip_minor[row]
-            self._decide(commands.AddTip(client_id=client_id, job_id=job_id, minor_units=amount), now)
+            self._decide(Command(AddTipRequest(client_id=client_id, job_id=job_id, minor_units=amount)), now)
 
     def _rate_as_recorded(self, recorded: Rating, now: int) -> None:
         job = queries.job(self._simulation.market, recorded.about)
-        rating = rating_pb.Rating(job_id=job.job_id, stars=recorded.stars, tags=recorded.tags)
+        rating = rating_pb.RateJobRequest(job_id=job.job_id, stars=recorded.stars, tags=recorded.tags)
         if recorded.role == "client":
             rating.rater, rating.rater_id = job_pb.ACTOR_CLIENT, job.client_id
         else:
             rating.rater, rating.rater_id = job_pb.ACTOR_COURIER, job.courier_id
-        self._decide(commands.RateJob(rating=rating), now)
+        self._decide(Command(rating), now)
 
     def _quote(self, quote: Quote, row: int | None, now: int) -> None:
         """Ask for a price. ``row``: the row of the request if the client accepted the quote, else None."""
@@ -105,7 +107,9 @@ class ClientRequests:
         else:
             spec = self._spec(row)
         try:
-            self._simulation.decide(commands.QuoteJob(job_id=quote.about, client_id=quote.person_id, spec=spec), now)
+            self._simulation.decide(
+                Command(QuoteJobRequest(client_id=quote.person_id, spec=spec), item_id=quote.about), now
+            )
         except DispatchError:
             self.refused["recorded quotes"] += 1
 
@@ -115,11 +119,11 @@ class ClientRequests:
         if self._next < len(requests):
             self._simulation.schedule(requests.at_us[self._next], Priority.PLACE, self._place)
         job_id, client_id = requests.ids[row], requests.clients[row]
-        command: commands.Command
+        command: Command
         if queries.find_job(self._simulation.market, job_id) is None:
-            command = commands.PlaceJob(job_id=job_id, client_id=client_id, spec=self._spec(row))
+            command = Command(PlaceJobRequest(client_id=client_id, spec=self._spec(row)), item_id=job_id)
         else:
-            command = commands.AcceptQuote(quote_id=job_id, client_id=client_id)
+            command = Command(PlaceJobRequest(quote_id=job_id, client_id=client_id))
         try:
             events = self._simulation.market.decide(command, now)
         except DispatchError as refusal:
@@ -195,10 +199,10 @@ class ClientRequests:
     def _give_up(self, job_id: str, client_id: str, now: int) -> None:
         job = queries.find_job(self._simulation.market, job_id)
         if job is not None and job.state in WAITING:
-            cancel = commands.CancelJob(job_id=job_id, client_id=client_id, reason="waited too long")
+            cancel = Command(CancelJobRequest(job_id=job_id, client_id=client_id, reason="waited too long"))
             self._simulation.decide(cancel, now)
 
-    def _decide(self, command: commands.Command, now: int) -> None:
+    def _decide(self, command: Command, now: int) -> None:
         """Carry out a command that the policy may not allow."""
         try:
             self._simulation.decide(command, now)

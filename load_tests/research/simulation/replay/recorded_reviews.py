@@ -6,6 +6,7 @@ from collections import Counter
 from functools import partial
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.messages import named_value, value_name
 from dispatcher.core.times import micros
@@ -14,6 +15,7 @@ from dispatcher.explain.index import DecisionKey, decisions_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
 from load_tests.research.simulation.engine import Priority, Simulation
 from load_tests.research.simulation.replay.day import Day
 from load_tests.research.traces.actions import Contest, Opinion, ReviewRequest
@@ -89,11 +91,13 @@ class RecordedReviews:
             return
         key, event = max(reversed(similar), key=lambda found: found[0].person_id == contest.person_id)
         decision = explain(event, key.decision_id, key.person_id, self._simulation.policy)
-        command = commands.ContestDecision(person_id=key.person_id, decision=decision, statement=STATEMENT)
+        command = Command(commands.ContestDecision(person_id=key.person_id, decision=decision, statement=STATEMENT))
         self._missed[contest.action] -= self._decide(command, now)
 
     def _request(self, request: ReviewRequest, now: int) -> None:
-        command = commands.OpenReview(operator_id=request.person_id, subject_id=request.about, statement=STATEMENT)
+        command = Command(
+            OpenReviewRequest(operator_id=request.person_id, subject_id=request.about, statement=STATEMENT)
+        )
         self._missed[request.action] -= self._decide(command, now)
 
     def _plan_review(self, review: transparency_pb.Review, now: int) -> None:
@@ -116,7 +120,7 @@ class RecordedReviews:
         busy_until = self._busy_until.get(opinion.person_id, now)
         if busy_until > now:
             self._schedule_claim(review_id, opinions, busy_until)
-        elif self._decide(commands.ClaimReview(reviewer_id=opinion.person_id, review_id=review_id), now):
+        elif self._decide(Command(ClaimReviewRequest(reviewer_id=opinion.person_id, review_id=review_id)), now):
             at = self._busy_until[opinion.person_id] = now + opinion.spent_us
             self._simulation.schedule(at, Priority.OPINION, partial(self._give, review_id, opinions))
         else:
@@ -124,19 +128,20 @@ class RecordedReviews:
 
     def _give(self, review_id: str, opinions: list[Opinion], now: int) -> None:
         opinion = opinions[0]
-        command = commands.DecideReview(
-            reviewer_id=opinion.person_id,
-            review_id=review_id,
-            outcome=named_value(transparency_pb.ReviewOutcome, opinion.outcome),
-            # Only the length matters: the measure of meaningful reviews uses it.
-            reason="x" * opinion.reason_length,
-            level=named_value(policy_pb.StandingLevel, opinion.level),
-            compensation_minor_units=opinion.compensation_minor,
+        command = Command(
+            DecideReviewRequest(
+                reviewer_id=opinion.person_id,
+                review_id=review_id,
+                outcome=named_value(transparency_pb.ReviewOutcome, opinion.outcome),
+                reason="x" * opinion.reason_length,
+                level=named_value(policy_pb.StandingLevel, opinion.level),
+                compensation_minor_units=opinion.compensation_minor,
+            )
         )
         self._missed[opinion.action] -= self._decide(command, now)
         self._schedule_claim(review_id, opinions[1:], now)
 
-    def _decide(self, command: commands.Command, now: int) -> bool:
+    def _decide(self, command: Command, now: int) -> bool:
         """Carry out a command, and return whether the market allowed it."""
         try:
             self._simulation.decide(command, now)

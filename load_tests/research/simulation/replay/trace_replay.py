@@ -8,7 +8,7 @@ from typing import BinaryIO, NamedTuple
 
 import numpy as np
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.money import minor_units_in
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
@@ -23,6 +23,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
 from load_tests.research.random_streams import RngStream, draw
 from load_tests.research.simulation.behaviour import choices
 from load_tests.research.simulation.behaviour.protocol import Accept, behaviour_of
@@ -162,7 +163,7 @@ class TraceReplay(Simulation):
         # The market refuses a shift end that is too far ahead, so a very long shift is sent without one.
         if courier.shift_end_us <= now + LONGEST_SHIFT_US:
             online.shift_end.CopyFrom(timestamp(courier.shift_end_us))
-        self.decide(commands.GoOnline(courier_id=courier.courier_id, online=online), now)
+        self.decide(Command(GoOnlineRequest(courier_id=courier.courier_id, online=online)), now)
         courier.online = courier.on_shift = True
         self._idle_time.begin(courier, now)
 
@@ -183,7 +184,7 @@ class TraceReplay(Simulation):
 
     def go_offline(self, courier: SimulatedCourier, reason: str, now: int) -> None:
         """Go offline without a job."""
-        self.decide(commands.GoOffline(courier_id=courier.courier_id, reason=reason), now)
+        self.decide(Command(GoOfflineRequest(courier_id=courier.courier_id, offline={"reason": reason})), now)
         courier.online = False
         self._moved.discard(courier.courier_id)
 
@@ -207,7 +208,9 @@ class TraceReplay(Simulation):
                 queries.job(self.market, job_id).state == lifecycle.PICKED_UP for job_id in known.job_ids
             ):
                 closes = bool(known.job_ids)
-                self.decide(commands.GoOffline(courier_id=courier.courier_id, reason="end of shift"), now)
+                self.decide(
+                    Command(GoOfflineRequest(courier_id=courier.courier_id, offline={"reason": "end of shift"})), now
+                )
                 courier.online = closes
                 if not closes:
                     courier.stand(*courier.at(now))  # a drive without a job ends with the shift
@@ -237,7 +240,7 @@ class TraceReplay(Simulation):
         answer = courier_pb.OfferAnswer(
             offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT if accepted else courier_pb.ANSWER_DECLINE
         )
-        self.decide(commands.AnswerOffer(courier_id=courier.courier_id, answer=answer), now)
+        self.decide(Command(AnswerOfferRequest(courier_id=courier.courier_id, answer=answer)), now)
         if accepted:
             self._drive_on(courier, now)
 
@@ -388,7 +391,7 @@ class TraceReplay(Simulation):
     def _report(self, courier: SimulatedCourier, stop: Stop, step: courier_pb.ProgressStep, now: int) -> None:
         progress = courier_pb.Progress()  # setting fields is faster than passing them
         progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.number
-        self.decide(commands.ReportProgress(courier_id=courier.courier_id, progress=progress), now)
+        self.decide(Command(ReportProgressRequest(courier_id=courier.courier_id, progress=progress)), now)
         if self._is_judged and step != ARRIVED:
             assigned_us = micros(queries.job(self.market, stop.job_id).assign_time)
             is_pickup = stop.kind == PICKUP

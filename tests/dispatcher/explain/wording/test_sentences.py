@@ -7,7 +7,7 @@ import re
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import contained, value_names
 from dispatcher.core.reasons import Value, money_value, nested, reason, why_of
 from dispatcher.core.times import SECOND
@@ -26,6 +26,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_service_pb2 import CancelJobRequest
 from matching.filters import plan_check
 from matching.filters.checks import Constraint
 from matching.filters.registry import FILTERS, Capacity
@@ -131,7 +132,7 @@ def test_guarantees_and_decisions_about_a_served_and_a_cancelled_job_are_transla
     bench.online()
     bench.serve("j1")
     bench.place("j2")
-    bench.do(commands.CancelJob(job_id="j2", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="j2", client_id="ann")))
     pairs = list(zip(guarantees(chosen), guarantees(chosen, language), strict=True))
     for event in bench.log:
         for key in decisions_of(event):

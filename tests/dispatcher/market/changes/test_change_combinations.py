@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.redaction import Erased, people_in
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import queries
+from gig.v1.series_pb2 import ChangeSeriesRequest
 from tests.support.kit import Bench, stop
 from tests.support.market.changes import (
     DECLINE,
@@ -72,7 +73,7 @@ def test_a_date_with_a_job_gets_no_second_one_after_two_changes_of_its_series() 
     bench = created("FREQ=DAILY")
     for first in ("2023-11-16T09:00", "2023-11-15T10:00"):
         bench.wait(0)
-        bench.do(commands.ChangeSeries(series_id="run", **repeated("FREQ=DAILY", first)))
+        bench.do(Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", first))))
     bench.wait(0)
     bench.wait(20 * 3600)
     assert pickups(bench) == ["Wed 11-15 07:45", "Thu 11-16 10:00"]

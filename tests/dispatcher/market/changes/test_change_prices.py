@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
@@ -15,8 +16,9 @@ from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import WAITING
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
+from gig.v1.oversight_service_pb2 import SetZonesRequest
 from tests.sizes import costly
-from tests.support.kit import HERE, Bench, north, place_at, stop
+from tests.support.kit import HERE, Bench, intervention, north, place_at, stop
 from tests.support.market.changes import accept, answer, dropoff, quote, riding, state_of
 from tests.support.market.operations import BY
 from tests.support.zones import collection, square
@@ -30,7 +32,7 @@ DAY = 86_400
 def surge(bench: Bench, multiplier: float, south_edge: float = HERE[0] - 0.001) -> None:
     """Set the surge in a zone around HERE."""
     zone = square(HERE[1] - 0.002, south_edge, 0.004, name="busy", rule="surge_override", multiplier=multiplier)
-    bench.do(commands.SetZones(operator_id="olu", geojson=collection(zone)))
+    bench.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(zone))))
 
 
 def at_stage(stage: str, metres: int, multiplier: float = 1.0) -> Bench:
@@ -63,7 +65,9 @@ def by_client(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, in
 
 
 def by_operator(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, int]:
-    bench.do(commands.ChangeStop(**BY, job_id="job", stop=kind, place=place_at(at), accept_late=True))
+    bench.do(
+        intervention("change_stop", "job", change={"stop": kind, "place": place_at(at), "accept_late": True}, **BY)
+    )
     return amounts(bench)
 
 
@@ -164,7 +168,7 @@ def test_a_pickup_that_moves_to_less_surge_does_not_pay_for_surge_that_came_late
         square(HERE[1] - 0.002, north(20)[0] + offset, 0.004, name=name, rule="surge_override", multiplier=multiplier)
         for name, offset, multiplier in (("south", -0.004, 3.0), ("north", 0.0, 2.0))
     )
-    bench.do(commands.SetZones(operator_id="olu", geojson=collection(*zones)))
+    bench.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(*zones))))
     assert by_client(bench, PICKUP, north(40)) == before
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
@@ -14,7 +14,8 @@ from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, plan_stop, s
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
-from tests.support.kit import START, Bench, north, place_at, spec, stop
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from tests.support.kit import START, Bench, intervention, north, place_at, spec, stop
 from tests.support.market.changes import ELSEWHERE, accept, answer, dropoff, quote, riding, state_of
 from tests.support.market.operations import AGREED, BY, to
 
@@ -39,7 +40,7 @@ def full_job() -> Bench:
     wanted.load.parcels, wanted.collect_minor_units = 2, 700
     wanted.pickup.label = wanted.stops[0].place.label = wanted.dropoff.label = "Green door"
     bench = Bench()
-    bench.do(commands.PlaceJob(job_id="job", client_id="ann", spec=wanted))
+    bench.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
     return bench
 
 
@@ -60,7 +61,11 @@ def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int, by_operator:
     expected[number].place.position.CopyFrom(place.position)
     if by_operator:
         which = plan_stop(StopKey("job", number))
-        bench.do(commands.ChangeStop(**BY, job_id="job", stop=which.kind, number=which.number, place=place))
+        bench.do(
+            intervention(
+                "change_stop", "job", change={"stop": which.kind, "place": place, "number": which.number}, **BY
+            )
+        )
     job = bench.job() if by_operator else edit(bench, number, place=place)
     assert (stops_of(job.spec), job.fare, job.pay) == (expected, before.fare, before.pay)
     assert queries.stop_code(bench.market, job, number) == code
@@ -128,14 +133,14 @@ def test_a_late_courier_does_not_prevent_a_correction_of_the_door() -> None:
 @pytest.mark.parametrize(
     "command",
     [
-        commands.UnassignJob(**BY, job_id="job"),
-        commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)),
-        commands.CancelJobByOperator(**BY, job_id="job"),
-        commands.EndShift(**BY, courier_id="bo"),
+        intervention("unassign_job", "job", **BY),
+        intervention("reassign_job", "job", assignment=to("cy", AGREED), **BY),
+        intervention("cancel_job", "job", **BY),
+        intervention("end_shift", "bo", **BY),
     ],
     ids=lambda command: type(command).__name__,
 )
-def test_a_change_that_an_operator_ends_names_the_operator(command: commands.Command) -> None:
+def test_a_change_that_an_operator_ends_names_the_operator(command: Command) -> None:
     bench = Bench()
     bench.assign()
     bench.online("cy")

@@ -8,13 +8,15 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import LAST, next_stop, places_of, point_of
 from dispatcher.money.accounts import CASH_ON_DELIVERY
 from gig.v1 import job_pb2, transparency_service_pb2, types_pb2
+from gig.v1.operations_service_pb2 import Assignment
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide, decision_of
-from tests.support.kit import HERE, north, stop
+from tests.support.kit import HERE, intervention, north, stop
 from tests.support.phones import PhoneBench
 
 DOOR, BETWEEN = north(4000), north(2000, 1000)
@@ -125,7 +127,7 @@ def test_a_follow_up_that_is_only_reported_earns_and_costs_nothing_without_a_hum
 def test_a_photo_of_the_closed_door_does_not_prove_the_second_attempt() -> None:
     bench = aboard("SECOND_ATTEMPT", proof=job_pb2.PROOF_KIND_PHOTO)
     photo = job_pb2.ProofFile(kind=job_pb2.PROOF_KIND_PHOTO, sha256="0" * 64)
-    bench.do(commands.AddProof(courier_id="bo", job_id="job", proof=photo))
+    bench.do(Command(commands.AddProof(courier_id="bo", job_id="job", proof=photo)))
     nobody_there(bench)
     with pytest.raises(WrongState, match="needs a photo"):
         bench.progress("COMPLETED")
@@ -137,8 +139,8 @@ def test_a_job_with_all_stops_gets_its_follow_ups_within_the_capacity_of_a_share
         follow_up, "shared", load=types_pb2.Load(parcels=8), stops=[stop(north(n * 400)) for n in range(1, 9)]
     )
     bench.place("next", "cleo", kind=types_pb2.JOB_KIND_DELIVERY, pickup=DOOR, dropoff=north(6000))
-    assignment = commands.Assignment(courier_id="bo", mode=AGREED, evidence="called", accepted=frozenset(LATE))
-    bench.do(commands.AssignJob(operator_id="olga", job_id="next", reason="near", assignment=assignment))
+    assignment = Assignment(courier_id="bo", mode=AGREED, evidence="called", accepted_violations=frozenset(LATE))
+    bench.do(intervention("assign_job", "next", operator_id="olga", reason="near", assignment=assignment))
     while bench.job().follow_up.kind != job_pb2.FOLLOW_UP_KIND_RETURN:
         bench.drive(DOOR, 600)
         nobody_there(bench)

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, micros, span, timestamp
@@ -20,8 +21,10 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2, job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import QuoteChangeRequest
 from matching.solve.round import solve
-from tests.support.kit import HERE, THERE, Bench, place_at, stop
+from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at, stop
 from tests.support.market.changes import (
     ACCEPT,
     DECLINE,
@@ -247,7 +250,11 @@ def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
         bench.progress("COMPLETED")
     else:
         by = {"operator_id": "olu", "reason": "wrong house number"}
-        bench.do(commands.ChangeStop(**by, job_id="job", stop=2, place=place_at(NEXT_DOOR), accept_late=True))
+        bench.do(
+            intervention(
+                "change_stop", "job", change={"stop": 2, "place": place_at(NEXT_DOOR), "accept_late": True}, **by
+            )
+        )
     assert state_of(bench.job()) == "WITHDRAWN"
     with pytest.raises(DispatchError):
         answer(bench, change)
@@ -417,7 +424,7 @@ def test_a_withdrawn_change_is_the_same_in_memory_and_in_the_log_after_the_couri
     accept(bench, quote(bench, to=dropoff(ELSEWHERE)))
     bench.progress("COMPLETED")
     assert bench.job().change.state == job_pb2.JOB_CHANGE_STATE_WITHDRAWN
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     erased = Erased("bo", "erased-0123456789abcdef", frozenset())
     rows = {event.sequence: event.SerializeToString() for event in bench.log}
     found = redact(list(rows.items()), erased)
@@ -431,6 +438,6 @@ def test_a_position_from_before_the_last_stop_adds_no_way_back_to_the_price() ->
     old = commands.SeenAt(*HERE, bench.now)
     bench.wait(120)
     bench.progress("COMPLETED", stop=1)
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff(ELSEWHERE), seen=old))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff(ELSEWHERE)), live=Phone(old)))
     planned = bench.place("same", stops=[stop(FIRST)], dropoff=ELSEWHERE)
     assert bench.job().change.after.trip_distance_metres == planned.trip_distance_metres

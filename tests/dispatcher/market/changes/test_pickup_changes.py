@@ -6,7 +6,7 @@ from datetime import UTC
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.explain import sentences
@@ -16,7 +16,9 @@ from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
-from tests.support.kit import HERE, Bench, place_at
+from gig.v1.job_service_pb2 import QuoteChangeRequest
+from gig.v1.operations_service_pb2 import PauseIntakeRequest
+from tests.support.kit import HERE, Bench, intervention, place_at
 from tests.support.market.changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
 from tests.support.market.operations import AGREED, BY, to
 from tests.support.market.scheduling import (
@@ -36,7 +38,7 @@ NORTH = (HERE[0] + 0.03, HERE[1])
 def ask(bench: Bench, at: tuple[float, float] | None = None, in_s: float | None = None) -> job_pb2.JobChange:
     after = None if in_s is None else timestamp(bench.now + round(in_s * SECOND))
     pickup = pb.Pickup(place=place_at(at) if at else None, after=after)
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=None, pickup=pickup))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
     change = job_pb2.JobChange()
     change.CopyFrom(bench.job().change)
     return change
@@ -86,7 +88,13 @@ def test_a_pickup_cannot_move_into_a_paused_zone_even_with_an_earlier_quote() ->
     bench = Bench(zones=north(rule="queue"))
     bench.place()
     change = ask(bench, NORTH)
-    bench.do(commands.PauseIntake(operator_id="olu", reason="flood", zone="north", until_us=bench.now + HOUR * SECOND))
+    bench.do(
+        Command(
+            PauseIntakeRequest(
+                operator_id="olu", reason="flood", zone="north", until_time=timestamp(bench.now + HOUR * SECOND)
+            )
+        )
+    )
     with pytest.raises(WrongState, match="no new pickups"):
         accept(bench, change)
     with pytest.raises(WrongState, match="no new pickups"):
@@ -167,7 +175,7 @@ def test_the_amount_for_the_longer_way_leaves_with_the_courier(how: str) -> None
     assert way_lines(answer(bench, change).fare)
     bench.online("cy", NORTH)
     if how == "reassigned":
-        bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)))
+        bench.do(intervention("reassign_job", "job", assignment=to("cy", AGREED), **BY))
     else:
         bench.progress("FAILED")
         bench.round()

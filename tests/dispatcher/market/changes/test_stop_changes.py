@@ -11,7 +11,7 @@ from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2
-from tests.support.kit import HERE, THERE, Bench, place_at
+from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at
 
 PICKUP, DROPOFF = job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF
 FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)
@@ -19,7 +19,10 @@ FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)
 
 def move(bench: Bench, place: tuple[float, float], stop: int = DROPOFF, **more: object) -> list:
     reason = {"operator_id": "olu", "reason": "wrong house number"}
-    return bench.do(commands.ChangeStop(**reason, job_id="job", stop=stop, place=place_at(place), **more))
+    live = Phone(more.pop("seen", None))
+    return bench.do(
+        intervention("change_stop", "job", change={"stop": stop, "place": place_at(place), **more}, live=live, **reason)
+    )
 
 
 def amounts(bench: Bench) -> tuple[int, int]:

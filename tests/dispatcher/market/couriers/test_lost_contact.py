@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, PolicyError, WrongState
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain.decisions import explain
@@ -23,6 +24,8 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import SECRET, Bench
 
 HOUR = 3600
@@ -43,11 +46,11 @@ def aboard(bench: Bench, job_id: str = "job") -> None:
 
 
 def lose(bench: Bench) -> list[events_pb.Event]:
-    return bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now))
+    return bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now)))
 
 
 def end(bench: Bench) -> list[events_pb.Event]:
-    return bench.do(commands.EndLostJobs(courier_id="bo"))
+    return bench.do(Command(commands.EndLostJobs(courier_id="bo")))
 
 
 def kinds(events: list[events_pb.Event]) -> list[str]:
@@ -87,7 +90,7 @@ def test_couriers_with_contact_or_without_a_pickup_are_not_affected() -> None:
     bench = Bench()
     bench.assign()
     assert lose(bench) == []
-    assert bench.do(commands.RecordRegainedContact(courier_id="bo")) == []
+    assert bench.do(Command(commands.RecordRegainedContact(courier_id="bo"))) == []
     bench.progress("PICKED_UP")
     bench.wait(10 * HOUR)
     assert end(bench) == []
@@ -127,7 +130,7 @@ def test_the_refusal_of_a_late_report_says_how_to_contest_the_end_of_the_job() -
     progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_COMPLETED)
     progress.occurred_time.CopyFrom(timestamp(done_us))
     with pytest.raises(WrongState, match=r"your phone was silent.*ContestDecision") as refused:
-        bench.do(commands.ReportProgress(courier_id="bo", progress=progress))
+        bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
     assert refused.value.reason == "JOB_ENDED"
 
 
@@ -154,7 +157,9 @@ def test_the_courier_can_read_the_reason_and_contest_the_end() -> None:
     assert "the courier has picked up the job, and their phone has been silent since" in decision.sentence
     assert "You get" in decision.sentence
     assert "You pay" in explain(event, of_client.decision_id, "ann", in_force).sentence
-    bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="the phone fell into the river"))
+    bench.do(
+        Command(commands.ContestDecision(person_id="bo", decision=decision, statement="the phone fell into the river"))
+    )
     assert queries.reviews(bench.market)
 
 
@@ -243,7 +248,7 @@ def _act(bench: Bench, phone: _Phone, action: str, seconds: int) -> None:
         case "look":
             # The part of the server, which knows the last contact with the phone.
             if bench.now - phone.heard_us >= span(queries.policy(bench.market).jobs.lost_contact.task_after):
-                events = bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=phone.heard_us))
+                events = bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=phone.heard_us)))
                 assert kinds(events) == (["contact_lost"] if held and not silent else [])
         case "end":
             due = {job_id for job_id in held if silent and phone.deadline_us(job_id) <= bench.now}
@@ -253,7 +258,7 @@ def _act(bench: Bench, phone: _Phone, action: str, seconds: int) -> None:
             assert offline == bool(due and due == set(held))
         case "hear":
             phone.heard_us = bench.now
-            bench.do(commands.RecordRegainedContact(courier_id="bo"))
+            bench.do(Command(commands.RecordRegainedContact(courier_id="bo")))
             assert not list(queries.lost_jobs(bench.market))
         case "progress":
             if held:
@@ -268,7 +273,7 @@ def _act(bench: Bench, phone: _Phone, action: str, seconds: int) -> None:
         case "policy":
             made = policy.load("shared")
             made.jobs.lost_contact.end_after.seconds = max(seconds, 600)
-            bench.do(commands.SetPolicy(policy=made, operator_id="olu"))
+            bench.do(Command(SetPolicyRequest(policy=made, operator_id="olu")))
     courier = queries.courier(bench.market, "bo")
     lost = list(queries.lost_jobs(bench.market))
     assert bool(lost) == courier.HasField("silent_since")

@@ -7,9 +7,12 @@ from dataclasses import fields
 import numpy as np
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import Market, PositionDelta
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
 from tests.support.kit import START, Bench
 from tests.support.market.offers import AIRPORT, CAR_PARK, TERMINAL, Airport, queues
 from tests.support.zones import collection, square
@@ -73,7 +76,7 @@ def test_a_withdrawn_offer_does_not_reset_the_count_of_unanswered_offers() -> No
         bench.round()
         assert bench.job(job_id).courier_id == "first"
         if cancelled:
-            bench.do(commands.CancelJob(job_id=job_id, client_id="ann"))
+            bench.do(Command(CancelJobRequest(job_id=job_id, client_id="ann")))
         else:
             bench.wait(30)  # the offer times out
     events = bench.seen(first=0)
@@ -102,16 +105,18 @@ def test_new_zones_or_a_new_policy_update_all_open_jobs() -> None:
     closed = square(-74.0, 40.15, 0.1, name="closed", rule="no_entry", vehicles=["van", "car"])
     for features in ([bay, closed], [closed, AIRPORT, bay], []):
         before = open_jobs(bench.market, bench.now)
-        bench.do(commands.SetZones(geojson=collection(*features), operator_id="op"))
+        bench.do(Command(SetZonesRequest(geojson=collection(*features), operator_id="op")))
         assert open_jobs(bench.market, bench.now) == _of_each_alone(bench)
         assert open_jobs(bench.market, bench.now) != before
-        bench.do(commands.SetPolicy(policy=queues(3), operator_id="op"))
+        bench.do(Command(SetPolicyRequest(policy=queues(3), operator_id="op")))
         assert open_jobs(bench.market, bench.now) == _of_each_alone(bench)
 
 
 def test_the_queue_of_a_removed_zone_ends() -> None:
     bench = in_line("first", "second")
-    bench.do(commands.SetZones(geojson=collection(square(0, 0, 1, name="other", rule="queue")), operator_id="op"))
+    bench.do(
+        Command(SetZonesRequest(geojson=collection(square(0, 0, 1, name="other", rule="queue")), operator_id="op"))
+    )
     assert not bench.line()
     assert not bench.market.courier_view("first").HasField("queue")
     bench.seen(first=0, second=-1)
@@ -137,7 +142,7 @@ def test_couriers_who_join_and_leave_at_the_same_time_have_distinct_ranks() -> N
 
 def test_going_offline_leaves_the_queue() -> None:
     bench = in_line("first", "second")
-    bench.do(commands.GoOffline(courier_id="first"))
+    bench.do(Command(GoOfflineRequest(courier_id="first")))
     assert bench.line() == ["second"]
 
 
@@ -151,7 +156,7 @@ def test_with_an_empty_queue_all_couriers_can_get_the_job() -> None:
 
 def test_the_route_search_gives_each_courier_in_the_queue_one_job() -> None:
     bench = in_line("bo", "cy")
-    bench.do(commands.SetPolicy(policy=policy.load("delivery"), operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=policy.load("delivery"), operator_id="olu")))
     for job_id in "abc":
         bench.place(job_id, job_id, pickup=TERMINAL, dropoff=(40.08, -73.95))
     offers = [event.offer_made.offer for event in bench.round()[1:]]

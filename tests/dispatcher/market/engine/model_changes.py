@@ -7,7 +7,7 @@ from typing import NamedTuple
 from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
@@ -18,6 +18,8 @@ from dispatcher.money.prices import WAITING
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
+from gig.v1.courier_service_pb2 import AnswerChangeRequest
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import LatLng, place_at, stop
 
@@ -41,7 +43,7 @@ def between_reached(job: job_pb2.Job) -> int:
     return max(stops_passed(job) - 1, 0)
 
 
-def change_request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:
+def change_request(job: job_pb2.Job, wish: Wish, now_us: int) -> Command:
     left, at = tuple(map(copied, job.spec.stops[between_reached(job) :])), job.spec.dropoff.position
     added = stop(wish.place, loaded=types_pb2.Load(persons=wish.persons))
     stops = {"add": (added, *left), "remove": left[1:], "reverse": left[::-1]}
@@ -54,12 +56,14 @@ def change_request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteC
         what: pb.Pickup(after=timestamp(now_us + in_s * SECOND))
         for what, in_s in (("now", 0), ("soon", 300), ("later", 7200))
     } | {"pickup": pb.Pickup(place=place_at(wish.place))}
-    return commands.QuoteChange(
-        client_id=job.client_id,
-        job_id=job.job_id,
-        pickup=pickups.get(wish.what),
-        stops=stops.get(wish.what),
-        dropoff=dropoffs.get(wish.what),
+    return Command(
+        QuoteChangeRequest(
+            client_id=job.client_id,
+            job_id=job.job_id,
+            pickup=pickups.get(wish.what),
+            dropoff=dropoffs.get(wish.what),
+            stops={"stops": stops[wish.what]} if wish.what in stops else None,
+        )
     )
 
 
@@ -97,7 +101,7 @@ class ChangeRules(Model):
         """The courier's work and pay stay the same until the courier agrees."""
         before = copied(self.bench.job(job_id))
         if not self._try(
-            commands.ChangeJob(client_id=before.client_id, job_id=job_id, change_id=before.change.change_id)
+            Command(ChangeJobRequest(client_id=before.client_id, job_id=job_id, change_id=before.change.change_id))
         ):
             return
         after = self.bench.job(job_id)
@@ -139,7 +143,7 @@ class ChangeRules(Model):
             answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=job.change.change_id, answer=value)
             answer.reason = f"words of {job.courier_id}"
             in_time = self.bench.now < micros(job.change.expire_time)
-            assert self._try(commands.AnswerChange(courier_id=job.courier_id, answer=answer)) == in_time
+            assert self._try(Command(AnswerChangeRequest(courier_id=job.courier_id, answer=answer))) == in_time
             if self.bench.job(job.job_id).change.state == MADE:
                 assert accept
                 self._check_made(job, "by the courier")

@@ -7,13 +7,15 @@ from random import Random
 
 from hypothesis.stateful import invariant
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import Market, queries
 from dispatcher.market.shared.reservations import is_reserved
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, offer_pb2
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, ConfirmReservationRequest, GiveBackReservationRequest
 from tests.dispatcher.market.engine.model_base import Model
+from tests.support.kit import intervention
 
 
 class ReservationRules(Model):
@@ -29,7 +31,7 @@ class ReservationRules(Model):
         for offer in chance.sample(offers, min(len(offers), 1)):
             value = courier_pb.ANSWER_ACCEPT if chance.random() < 0.9 else courier_pb.ANSWER_DECLINE
             answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=value)
-            self._try(commands.AnswerOffer(courier_id=offer.courier_id, answer=answer))
+            self._try(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)))
 
     def courier_reserves(self, chance: Random) -> None:
         self.bench.wait(0)
@@ -40,12 +42,12 @@ class ReservationRules(Model):
         for job in sorted(self._reserved(), key=lambda job: micros(job.spec.pickup_after))[:1]:
             names = {"courier_id": job.reservation.courier_id, "job_id": job.job_id}
             if chance.random() < 0.1:
-                self._try(commands.GiveBackReservation(**names))
+                self._try(Command(GiveBackReservationRequest(**names)))
             if chance.random() < 0.5:
                 for job_id in queries.courier(self.bench.market, names["courier_id"]).job_ids[:]:
-                    self._try(commands.CompleteJob(operator_id="olu", reason="a dead phone", job_id=job_id))
+                    self._try(intervention("complete_job", job_id, operator_id="olu", reason="a dead phone"))
             for _ in range(chance.choice([1, 2, 9])):
-                if is_reserved(job) and not self._try(commands.ConfirmReservation(**names)):
+                if is_reserved(job) and not self._try(Command(ConfirmReservationRequest(**names))):
                     self.bench.wait(max(micros(job.reservation.next_time) - self.bench.now, 0) / SECOND)
 
     @invariant()

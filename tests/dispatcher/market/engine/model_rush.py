@@ -7,24 +7,29 @@ steps by weights instead, and aims them at jobs and offers that exist.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from random import Random
 
 from hypothesis import strategies as st
 from hypothesis.stateful import rule
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
-from dispatcher.core.times import SECOND, timestamp
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.job_model.stops import FIRST, LAST, key_of, next_stop
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.operations_service_pb2 import Assignment, SettleAccountRequest
+from gig.v1.oversight_service_pb2 import SetBlockRequest, SetZonesRequest
 from matching.solve.round import solve
 from tests.dispatcher.market.engine.model_changes import KINDS, ChangeRules, Wish
 from tests.dispatcher.market.engine.model_reservations import ReservationRules
-from tests.support.kit import LatLng, place_at, spec, stop
+from tests.support.kit import LatLng, intervention, place_at, spec, stop
 from tests.support.zones import collection, square
 
 CHANCE = st.randoms(use_true_random=True)
@@ -83,11 +88,11 @@ class RushRules(ChangeRules, ReservationRules):
         setattr(profile.capacity, *chance.choice([("persons", 3), ("parcels", 3), ("weight_grams", 3000)]))
         online = courier_pb.GoOnline(profile=profile, position=place_at(near(chance)).position)
         online.may_reorder = chance.random() < 0.5
-        self._try(commands.GoOnline(courier_id=name, online=online))
+        self._try(Command(GoOnlineRequest(courier_id=name, online=online)))
 
     def _courier_changes_vehicle(self, chance: Random) -> None:
         name = chance.choice(NAMES)
-        self._try(commands.GoOffline(courier_id=name))
+        self._try(Command(GoOfflineRequest(courier_id=name)))
         self._go_online(name, chance)
 
     def _courier_loses_signal(self, chance: Random) -> None:
@@ -95,7 +100,7 @@ class RushRules(ChangeRules, ReservationRules):
         name = chance.choice(NAMES)
         known = queries.find_courier(self.bench.market, name)
         job_ids = [] if known is None else known.job_ids[:]
-        self._try(commands.GoOffline(courier_id=name, reason="the phone was silent", fault=job_pb2.FAULT_NOBODY))
+        self._try(Command(commands.EndSilentShift(courier_id=name)))
         if chance.random() < 0.5:
             self._round(chance)
         for job_id in job_ids:
@@ -121,7 +126,7 @@ class RushRules(ChangeRules, ReservationRules):
             wanted.dropoff_after.CopyFrom(self._in(later_s + 600))
             wanted.dropoff_before.CopyFrom(self._in(later_s + 2400))
         client = chance.choice(["ann", "cy", "di"])
-        self._try(commands.PlaceJob(job_id=f"rush-{len(self.bench.log)}", client_id=client, spec=wanted))
+        self._try(Command(PlaceJobRequest(client_id=client, spec=wanted), item_id=f"rush-{len(self.bench.log)}"))
 
     def _round(self, chance: Random) -> None:
         """Run a round. Sometimes the market moves on while it is solved, or before an offer is answered."""
@@ -170,28 +175,39 @@ class RushRules(ChangeRules, ReservationRules):
     def _operator_intervenes(self, chance: Random) -> None:
         for job_id, job in list(queries.jobs(self.bench.market).items()):
             if job.state == job_pb2.JOB_STATE_EXPIRED and chance.random() < 0.3:
-                self._try(commands.RetryMatching(**BY_OPERATOR, job_id=job_id, delay_us=3600 * SECOND))
+                self._try(intervention("retry_matching", job_id, delay=duration(3600 * SECOND), **BY_OPERATOR))
         if not (jobs := self._jobs()):
             return
         job, name = chance.choice(jobs), chance.choice(NAMES)
         mode = chance.choice([pb.ASSIGNMENT_MODE_AGREED, pb.ASSIGNMENT_MODE_OFFER])
-        assignment = commands.Assignment(courier_id=name, mode=mode, evidence="on the phone", accepted=CONSTRAINTS)
-        about = {**BY_OPERATOR, "job_id": job.job_id}
+        assignment = Assignment(courier_id=name, mode=mode, evidence="on the phone", accepted_violations=CONSTRAINTS)
+        agreed = copied(assignment)
+        agreed.mode = pb.ASSIGNMENT_MODE_AGREED
         kind = chance.choice([job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF])
         interventions = [
-            *[commands.AssignJob(**about, assignment=assignment)] * 3,
-            commands.ReassignJob(**about, assignment=assignment),
-            commands.ChangeStop(**about, stop=kind, place=place_at(near(chance)), accept_late=True),
-            *[commands.HandOverJob(**about, assignment=replace(assignment, mode=pb.ASSIGNMENT_MODE_AGREED))] * 3,
-            commands.SettleAccount(
-                **BY_OPERATOR, person_id=chance.choice([name, job.client_id]), reference="a transfer"
+            *[intervention("assign_job", job.job_id, assignment=assignment, **BY_OPERATOR)] * 3,
+            intervention("reassign_job", job.job_id, assignment=assignment, **BY_OPERATOR),
+            intervention(
+                "change_stop",
+                job.job_id,
+                change={"stop": kind, "place": place_at(near(chance)), "accept_late": True},
+                **BY_OPERATOR,
             ),
-            commands.CompleteJob(**about),
-            commands.CompleteJob(
-                **about, step=chance.choice(courier_pb.ProgressStep.values()[1:]), stop=chance.randrange(2)
+            *[intervention("hand_over_job", job.job_id, assignment=agreed, **BY_OPERATOR)] * 3,
+            Command(
+                SettleAccountRequest(
+                    person_id=chance.choice([name, job.client_id]), reference="a transfer", **BY_OPERATOR
+                )
             ),
-            commands.UnassignJob(**about),
-            commands.CancelJobByOperator(**about),
+            intervention("complete_job", job.job_id, **BY_OPERATOR),
+            intervention(
+                "complete_job",
+                job.job_id,
+                completion={"step": chance.choice(courier_pb.ProgressStep.values()[1:]), "stop": chance.randrange(2)},
+                **BY_OPERATOR,
+            ),
+            intervention("unassign_job", job.job_id, **BY_OPERATOR),
+            intervention("cancel_job", job.job_id, **BY_OPERATOR),
         ]
         self._try(chance.choice(interventions))
 
@@ -199,9 +215,9 @@ class RushRules(ChangeRules, ReservationRules):
         what = chance.choice(["zones", "block", "time", "time"])
         if what == "zones":
             zones = [WEST, PARK][: chance.randint(1, 2)]
-            self._try(commands.SetZones(geojson=collection(*zones), operator_id="olu"))
+            self._try(Command(SetZonesRequest(geojson=collection(*zones), operator_id="olu")))
         elif what == "block":
             pair = {"client_id": "di", "courier_id": chance.choice(NAMES)}
-            self._try(commands.SetBlock(**BY_OPERATOR, **pair, blocked=chance.random() < 0.5))
+            self._try(Command(SetBlockRequest(blocked=chance.random() < 0.5, **BY_OPERATOR, **pair)))
         else:
             self.bench.wait(chance.choice([5, 10, 120]))

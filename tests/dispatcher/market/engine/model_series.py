@@ -9,12 +9,13 @@ from zoneinfo import ZoneInfo
 from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US, SECOND, micros, timestamp
 from dispatcher.market import queries
 from dispatcher.market.series.agenda import NEAR_US
 from dispatcher.market.state.series import place_us
 from gig.v1 import series_pb2 as pb
+from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import HERE, spec, stop
 
@@ -52,9 +53,9 @@ class SeriesRules(Model):
             }
             active = self._series()
             if not active or (another and len(active) < 2):
-                self._try(commands.CreateSeries(series_id=f"series-{len(self.bench.log)}", **wanted))
+                self._try(Command(CreateSeriesRequest(**wanted), item_id=f"series-{len(self.bench.log)}"))
             else:
-                self._try(commands.ChangeSeries(series_id=active[-1].series_id, **wanted))
+                self._try(Command(ChangeSeriesRequest(series_id=active[-1].series_id, **wanted)))
             self.bench.wait(0)
 
     @rule(what=st.sampled_from(["skip", "end", "keep"]), hours=st.sampled_from([0, 23, 50]))
@@ -64,7 +65,9 @@ class SeriesRules(Model):
             names, date = {"series_id": series.series_id, "client_id": "ann"}, _date(micros(series.next_times[0]))
             if what != "keep":
                 self.bench.do(
-                    commands.EndSeries(**names) if what == "end" else commands.SkipSeriesDate(**names, date=date)
+                    Command(EndSeriesRequest(**names))
+                    if what == "end"
+                    else Command(SkipSeriesDateRequest(date=date, **names))
                 )
             self.bench.wait(hours * 3600)
             assert what == "keep" or (series.series_id, date) not in self._placed()

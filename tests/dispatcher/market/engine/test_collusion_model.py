@@ -11,6 +11,7 @@ from hypothesis.stateful import initialize, invariant, precondition, rule
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.market import queries
@@ -19,7 +20,16 @@ from dispatcher.market.state.changes import ASKED
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import Dropoff
+from gig.v1.courier_service_pb2 import (
+    AnswerChangeRequest,
+    AnswerOfferRequest,
+    ConfirmReservationRequest,
+    GoOfflineRequest,
+    ReportProgressRequest,
+)
+from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, PlaceJobRequest, QuoteChangeRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 from tests.dispatcher.market.engine.model_base import Model
 from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
 from tests.support.kit import HERE, THERE, LatLng, place_at, spec, stop
@@ -71,7 +81,7 @@ class Collusion(Model):
 
     @rule(chosen=POLICIES)
     def see_another_policy(self, chosen: tuple[str, bool, bool]) -> None:
-        self._try(commands.SetPolicy(operator_id="olu", policy=copied(policy_of(*chosen))))
+        self._try(Command(SetPolicyRequest(operator_id="olu", policy=copied(policy_of(*chosen)))))
 
     def _courier(self) -> courier_pb.Courier:
         return queries.courier(self.bench.market, "bo")
@@ -113,7 +123,7 @@ class Collusion(Model):
         }
         stops = [stop(at, service_time=service) for at in places[:-1]]
         ordered = spec(pickup, places[-1], kind=kind, stops=stops, pays_cash=pays_cash, **fields)
-        if self._try(commands.PlaceJob(job_id=job_id, client_id="ann", spec=ordered)):
+        if self._try(Command(PlaceJobRequest(client_id="ann", spec=ordered), item_id=job_id)):
             self.accept_everything()
             for step in steps:
                 self._report(job_id, step)
@@ -128,15 +138,15 @@ class Collusion(Model):
         bench.round()
         for offer in [*queries.offers(bench.market).values(), *queries.reservation_offers(bench.market, "bo")]:
             answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-            self._try(commands.AnswerOffer(courier_id="bo", answer=answer))
+            self._try(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
         for job_id in list(queries.jobs(bench.market)):
-            self._try(commands.ConfirmReservation(courier_id="bo", job_id=job_id))
+            self._try(Command(ConfirmReservationRequest(courier_id="bo", job_id=job_id)))
 
     def _report(self, job_id: str, step: str, **more: object) -> None:
         if step == "NOBODY":
             step, more = "FAILED", {**more, "nobody_there": True}
         progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", **more)
-        self._try(commands.ReportProgress(courier_id="bo", progress=progress))
+        self._try(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
 
     @precondition(lambda self: self._courier().job_ids)
     @rule(which=WHICH, reports=st.lists(st.tuples(SECONDS, STEPS, st.booleans(), SECONDS), min_size=1, max_size=3))
@@ -160,14 +170,14 @@ class Collusion(Model):
     def change(self, which: int, wish: Wish) -> None:
         self._change(change_request(self._job(which), wish, self.bench.now))
 
-    def _change(self, request: commands.QuoteChange) -> None:
-        if self._try(request):
-            job = self.bench.job(request.job_id)
+    def _change(self, command: Command) -> None:
+        if self._try(command):
+            job = self.bench.job(command.request.job_id)
             change_id = job.change.change_id
-            self._try(commands.ChangeJob(client_id="ann", job_id=job.job_id, change_id=change_id))
+            self._try(Command(ChangeJobRequest(client_id="ann", job_id=job.job_id, change_id=change_id)))
             if self.bench.job(job.job_id).change.state == ASKED:
                 answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=change_id, answer="ANSWER_ACCEPT")
-                self._try(commands.AnswerChange(courier_id="bo", answer=answer))
+                self._try(Command(AnswerChangeRequest(courier_id="bo", answer=answer)))
 
     @precondition(lambda self: not self._courier().job_ids)
     @rule(pickup=NEAR, first=PLACES, then=NEAR, pause_s=SECONDS, end=STEPS)
@@ -176,7 +186,7 @@ class Collusion(Model):
     ) -> None:
         self.place(types_pb2.JOB_KIND_DELIVERY, pickup, [first], {}, False, ("PICKED_UP",), 0)
         job_id, dropoff = self._job(0).job_id, Dropoff(place=place_at(then))
-        self._change(commands.QuoteChange(client_id="ann", job_id=job_id, stops=None, dropoff=dropoff))
+        self._change(Command(QuoteChangeRequest(client_id="ann", job_id=job_id, dropoff=dropoff)))
         self.wait(pause_s, 0)
         self._report(job_id, end)
 
@@ -185,12 +195,12 @@ class Collusion(Model):
         self.place(types_pb2.JOB_KIND_RIDE, HERE, [THERE], {"pickup_after": 3600 + ahead_s}, False, (), 0)
         self.wait(after_s, 0)
         self.accept_everything()
-        self._try(commands.CancelJob(client_id="ann", job_id=f"job-{self.placed}"))
+        self._try(Command(CancelJobRequest(client_id="ann", job_id=f"job-{self.placed}")))
 
     @rule(which=WHICH, after_s=SECONDS)
     def cancel(self, which: int, after_s: int) -> None:
         self.wait(after_s, 0)
-        self._try(commands.CancelJob(client_id="ann", job_id=self._job(which).job_id))
+        self._try(Command(CancelJobRequest(client_id="ann", job_id=self._job(which).job_id)))
 
     @precondition(lambda self: not self._courier().job_ids)
     @rule(pickup=NEAR, after_s=SECONDS, gives_up=st.booleans())
@@ -204,21 +214,23 @@ class Collusion(Model):
     @rule(which=WHICH)
     def tip_or_claim_an_expense(self, which: int) -> None:
         job_id = self._job(which).job_id
-        self._try(commands.AddTip(client_id="ann", job_id=job_id, minor_units=700))
-        self._try(commands.AddExpense(courier_id="bo", job_id=job_id, kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=900))
+        self._try(Command(AddTipRequest(client_id="ann", job_id=job_id, minor_units=700)))
+        self._try(
+            Command(AddExpenseRequest(courier_id="bo", job_id=job_id, kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=900))
+        )
 
     @precondition(lambda self: self._courier().job_ids)
     @rule()
     def fall_silent(self) -> None:
-        self._try(commands.RecordLostContact(courier_id="bo", last_heard_us=self.bench.now))
+        self._try(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=self.bench.now)))
         self.bench.wait(12 * 3600)
-        self._try(commands.EndLostJobs(courier_id="bo"))
+        self._try(Command(commands.EndLostJobs(courier_id="bo")))
 
     @precondition(lambda self: self._courier().job_ids)
     @rule(silent_s=SECONDS)
     def lose_the_signal_and_report_later(self, silent_s: int) -> None:
         job_id, began = self._job(0).job_id, timestamp(self.bench.now)
-        self._try(commands.GoOffline(courier_id="bo", fault=job_pb2.FAULT_NOBODY))
+        self._try(Command(commands.EndSilentShift(courier_id="bo")))
         self.wait(silent_s, 0)
         self._report(job_id, "PICKED_UP", occurred_time=began)
 
@@ -227,7 +239,7 @@ class Collusion(Model):
         if restarts:
             self.bench.restart()
         else:
-            self._try(commands.GoOffline(courier_id="bo"))
+            self._try(Command(GoOfflineRequest(courier_id="bo")))
 
     @invariant()
     def the_pair_gains_no_more_than_the_hourly_floor(self) -> None:
@@ -246,7 +258,7 @@ class Collusion(Model):
         if isinstance(self.bench, PhoneBench):
             for job_id in list(self._courier().job_ids):
                 self._report(job_id, "FAILED")
-            self._try(commands.GoOffline(courier_id="bo"))
+            self._try(Command(GoOfflineRequest(courier_id="bo")))
             self.bench.wait(15 * 86_400)
             self.the_pair_gains_no_more_than_the_hourly_floor()
         super().teardown()

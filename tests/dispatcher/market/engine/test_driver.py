@@ -11,13 +11,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, span
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Driver, SimulatedPositions
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import HERE, START, Bench
 from tests.support.zones import collection, square
 
@@ -148,7 +151,7 @@ def test_a_new_batch_window_applies_at_once() -> None:
     driver = Driver(bench.market, START)
     driver.begin_round(START)
     chosen.matching.batch_window.FromSeconds(1)
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
     assert driver.until_round_us(START) == SECOND
 
 
@@ -171,11 +174,13 @@ def test_no_kind_of_work_makes_events_in_an_empty_market(work: Chore) -> None:
 ACTIONS: dict[str, Callable[[Bench, Phones], object]] = {
     "place": lambda bench, _: bench.place(f"job-{len(bench.log)}"),
     "cancel": lambda bench, _: bench.do(
-        commands.CancelJob(job_id=queries.waiting_jobs(bench.market)[0], client_id="ann")
+        Command(CancelJobRequest(job_id=queries.waiting_jobs(bench.market)[0], client_id="ann"))
     ),
     "online": lambda bench, _: bench.online(f"courier-{len(bench.log)}"),
     "offline": lambda bench, _: bench.do(
-        commands.GoOffline(courier_id=queries.courier_id(bench.market, int(queries.online_couriers(bench.market)[0])))
+        Command(
+            GoOfflineRequest(courier_id=queries.courier_id(bench.market, int(queries.online_couriers(bench.market)[0])))
+        )
     ),
     "silence": lambda bench, phones: phones.heard_us.update(dict.fromkeys(range(100), bench.now - 3600 * SECOND)),
     "round": lambda bench, _: bench.round(),

@@ -12,11 +12,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from tests.sizes import costly
 from tests.support.kit import HERE, Bench, spec
 
@@ -102,7 +103,7 @@ def test_a_promise_beyond_the_latest_time_is_no_limit(seconds: int) -> None:
     chosen.matching.promise.keep = True
     bench = Bench(chosen)
     bench.online()
-    events = bench.market.decide(commands.PlaceJob(job_id="job", client_id="ann", spec=spec()), bench.now)
+    events = bench.market.decide(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), bench.now)
     job = next(event.job_placed.job for event in events if event.HasField("job_placed"))
     job.spec.dropoff_before.seconds = job.promise_time.seconds = seconds
     bench.take(events)

@@ -7,12 +7,14 @@ from dataclasses import fields, is_dataclass
 
 from google.protobuf.message import Message
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import queries
 from dispatcher.market.engine.apply import apply
 from dispatcher.market.state.market import MarketState
 from dispatcher.measures import Measures
-from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1.rating_service_pb2 import RateJobRequest
 from tests.support.kit import Bench, call_by, spec
 
 # Parts with a limit that these days do not reach: a number of recent values, or four weeks for reminders.
@@ -22,15 +24,15 @@ FILLING = ("arrivals.errors", "snapshot.learned_groups", "Areas.ended", "records
 def work_a_day(bench: Bench, day: int) -> None:
     """Let the courier complete a job, which its client rates, and let the client cancel another one."""
     done, cancelled = f"done-{day}", f"cancelled-{day}"
-    bench.do(commands.PlaceJob(request=call_by("ann", done), job_id=done, client_id="ann", spec=spec()))
+    bench.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=done, identity=call_by("ann", done)))
     bench.round()
     bench.answer(bench.job(done).offer_id, "bo")
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         bench.wait(400)
         bench.progress(step, done, "bo")
-    bench.do(commands.RateJob(rating=rating_pb.Rating(job_id=done, rater=1, rater_id="ann", stars=5)))
+    bench.do(Command(RateJobRequest(job_id=done, rater=1, rater_id="ann", stars=5)))
     bench.place(cancelled)
-    bench.do(commands.CancelJob(job_id=cancelled, client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id=cancelled, client_id="ann")))
 
 
 def sizes(part: object, path: str) -> dict[str, int]:
@@ -50,7 +52,7 @@ def test_no_part_of_the_state_the_snapshot_or_the_measures_grows_with_the_days()
     for day in range(10):
         bench.online("bo")
         work_a_day(bench, day)
-        bench.do(commands.GoOffline(courier_id="bo", reason="home"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo", offline={"reason": "home"})))
         for event in bench.log[measures.sequence :]:
             apply(state, event)
             measures.apply(event)

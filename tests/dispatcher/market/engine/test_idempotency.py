@@ -8,9 +8,11 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import RequestReused
 from dispatcher.core.ids import pack, unpack
 from dispatcher.market import Market
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.calls.contract import METHODS
 from tests.support.kit import START, Bench, call_by, spec
 
@@ -48,7 +50,7 @@ def test_bytes_that_are_not_packed_texts_are_refused(data: bytes) -> None:
 
 
 CALLS = st.builds(
-    commands.Request,
+    commands.Identity,
     st.sampled_from(("client", "courier")),
     st.sampled_from(IDS),
     st.sampled_from(sorted(METHODS)),
@@ -71,7 +73,7 @@ def test_a_market_without_a_secret_gets_one_when_it_resumes() -> None:
 
 def test_a_request_id_cannot_be_used_again_for_other_content() -> None:
     bench = Bench()
-    bench.do(commands.PlaceJob(request=call_by("ann", "1", 7), job_id="job", client_id="ann", spec=spec()))
+    bench.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", identity=call_by("ann", "1", 7)))
     assert bench.market.subject(call_by("ann", "1", 7)) == "job"
     with pytest.raises(RequestReused):
         bench.market.subject(call_by("ann", "1", 8))
@@ -92,17 +94,18 @@ def test_each_call_has_one_effect_for_its_caller(calls) -> None:
     bench, done = Bench(), set()
     for place, (caller_id, request_id, restart) in enumerate(calls):
         request = call_by(caller_id, request_id)
-        events = bench.do(commands.PlaceJob(request=request, job_id=f"job {place}", client_id=caller_id, spec=spec()))
+        events = bench.do(
+            Command(PlaceJobRequest(client_id=caller_id, spec=spec()), item_id=f"job {place}", identity=request)
+        )
         assert bool(events) == ((caller_id, request_id) not in done)
         done.add((caller_id, request_id))
         if restart:
             bench.market = Market.restore(bench.market.snapshot())
         job = bench.job(bench.market.subject(request) or "")
         assert job.client_id == caller_id
-        cancel = commands.CancelJob(
-            request=call_by(caller_id, request_id, method="JobService/CancelJob"),
-            job_id=job.job_id,
-            client_id=caller_id,
+        cancel = Command(
+            CancelJobRequest(job_id=job.job_id, client_id=caller_id),
+            identity=call_by(caller_id, request_id, method="JobService/CancelJob"),
         )
         assert bool(bench.do(cancel)) == bool(events)
         assert bench.state(job.job_id) == "CANCELLED"

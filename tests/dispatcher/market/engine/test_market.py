@@ -5,14 +5,17 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, RequestReused, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
-from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
+from gig.v1.rating_service_pb2 import RateJobRequest
 from tests.support.kit import HERE, THERE, Bench, call_by, spec
 
 FAR = (41.5, -73.0)
@@ -72,7 +75,7 @@ def test_an_offer_does_not_contain_the_exact_dropoff() -> None:
         (lambda bench, _offer: bench.wait(21), "OFFER_TIMED_OUT"),
         (lambda bench, offer: bench.answer(offer), "OFFER_ACCEPTED"),
         (lambda bench, offer: bench.answer(offer, accept=False), "OFFER_DECLINED"),
-        (lambda bench, _offer: bench.do(commands.CancelJob(job_id="job", client_id="ann")), "OFFER_WITHDRAWN"),
+        (lambda bench, _offer: bench.do(Command(CancelJobRequest(job_id="job", client_id="ann"))), "OFFER_WITHDRAWN"),
     ],
     ids=["late", "double", "after a decline", "after the client cancelled"],
 )
@@ -131,7 +134,7 @@ def test_a_declined_job_is_offered_again_after_the_policys_wait() -> None:
 def test_going_offline_before_the_pickup_returns_the_job_to_the_queue() -> None:
     bench = Bench()
     bench.assign()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert bench.state() == "QUEUED"
     assert bench.courier_state() == "OFFLINE"
 
@@ -140,7 +143,7 @@ def test_going_offline_after_the_pickup_ends_the_shift_with_the_job() -> None:
     bench = Bench()
     bench.assign()
     bench.progress("PICKED_UP")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert bench.state() == "PICKED_UP"
     assert queries.courier(bench.market, "bo").closing
     bench.progress("COMPLETED")
@@ -186,18 +189,18 @@ def test_a_scheduled_job_joins_the_queue_at_its_lead_time() -> None:
 def test_a_quote_holds_its_price_and_then_expires() -> None:
     bench = Bench()
     trip = spec(dropoff=(40.80, -73.95))
-    bench.do(commands.QuoteJob(job_id="q1", client_id="ann", spec=trip))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=trip), item_id="q1"))
     quoted = bench.job("q1").fare.total.minor_units
     dearer = policy.load("plain")
     dearer.fares[0].base += 1000
-    bench.do(commands.SetPolicy(policy=dearer, operator_id="op"))
-    bench.do(commands.AcceptQuote(quote_id="q1", client_id="ann"))
+    bench.do(Command(SetPolicyRequest(policy=dearer, operator_id="op")))
+    bench.do(Command(PlaceJobRequest(quote_id="q1", client_id="ann")))
     assert bench.job("q1").fare.total.minor_units == quoted
-    bench.do(commands.QuoteJob(job_id="q2", client_id="ann", spec=trip))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=trip), item_id="q2"))
     assert bench.job("q2").fare.total.minor_units == quoted + 1000
     bench.now += 300 * SECOND
     with pytest.raises(WrongState) as refused:
-        bench.do(commands.AcceptQuote(quote_id="q2", client_id="ann"))
+        bench.do(Command(PlaceJobRequest(quote_id="q2", client_id="ann")))
     assert refused.value.reason == "QUOTE_EXPIRED"
 
 
@@ -205,7 +208,7 @@ def test_a_quote_holds_its_price_and_then_expires() -> None:
 def test_a_quote_expires_no_later_than_the_arrival_that_it_asks_for(within_s: int | None, valid_s: int) -> None:
     bench = Bench()
     more = {} if within_s is None else {"dropoff_before": timestamp(bench.now + within_s * SECOND)}
-    bench.do(commands.QuoteJob(job_id="q", client_id="ann", spec=spec(**more)))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec(**more)), item_id="q"))
     assert micros(bench.job("q").quote_expire_time) == bench.now + valid_s * SECOND
 
 
@@ -214,7 +217,7 @@ def test_a_late_cancellation_pays_the_courier_and_an_early_one_is_free() -> None
     for bench, wait in ((early, 60), (late, 121)):
         bench.assign()
         bench.wait(wait)
-        bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+        bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
         assert bench.courier_state() == "FREE"
     assert not early.log[-1].job_cancelled.postings.legs
     assert queries.courier(late.market, "bo").shift_pay_minor_units == 500
@@ -226,7 +229,7 @@ def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> No
     bench = Bench(chosen)
     bench.online()
     bench.wait(3600)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     top_up = bench.log[-1].courier_offline.top_up
     assert top_up.minor_units == 2100
     assert sentence_of(top_up) == "hourly guarantee: $21.00/h × 1 h online − $0.00 earned"
@@ -235,19 +238,21 @@ def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> No
 def test_a_repeated_request_changes_nothing_and_a_reused_id_is_refused() -> None:
     bench = Bench()
     request = call_by("ann", "1", 11)
-    bench.do(commands.PlaceJob(request=request, job_id="job", client_id="ann", spec=spec()))
-    assert bench.do(commands.PlaceJob(request=request, job_id="other", client_id="ann", spec=spec())) == []
+    bench.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", identity=request))
+    assert bench.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="other", identity=request)) == []
     assert bench.market.subject(request) == "job"
     with pytest.raises(RequestReused):
-        bench.do(commands.PlaceJob(request=call_by("ann", "1", 12), job_id="job", client_id="ann", spec=spec()))
+        bench.do(
+            Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", identity=call_by("ann", "1", 12))
+        )
 
 
 def test_ended_jobs_leave_memory_after_the_policys_time() -> None:
     bench = Bench()
-    bench.do(commands.PlaceJob(request=call_by("ann", "1"), job_id="job", client_id="ann", spec=spec()))
+    bench.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", identity=call_by("ann", "1")))
     call = call_by("ann", "1")
     assert bench.market.subject(call) == "job"
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     bench.now += 3601 * SECOND
     bench.place("next")
     assert "job" not in queries.jobs(bench.market)
@@ -261,7 +266,7 @@ def test_client_and_courier_can_rate_a_job_once_each() -> None:
         bench.progress(step)
 
     def rate(rater_id: str, rater: str) -> None:
-        bench.do(commands.RateJob(rating=rating_pb.Rating(job_id="job", rater=rater, rater_id=rater_id, stars=4)))
+        bench.do(Command(RateJobRequest(job_id="job", rater=rater, rater_id=rater_id, stars=4)))
 
     rate("ann", "ACTOR_CLIENT")
     rate("bo", "ACTOR_COURIER")
@@ -275,11 +280,11 @@ def test_client_and_courier_can_rate_a_job_once_each() -> None:
 @pytest.mark.parametrize(
     ("command", "error"),
     [
-        (commands.CancelJob(job_id="none", client_id="ann"), NotFound),
-        (commands.CancelJob(job_id="job", client_id="eve"), NotYours),
-        (commands.GoOffline(courier_id="none"), NotFound),
-        (commands.AcceptQuote(quote_id="job", client_id="ann"), WrongState),
-        (commands.SetZones(geojson="{", operator_id="op"), InvalidField),
+        (Command(CancelJobRequest(job_id="none", client_id="ann")), NotFound),
+        (Command(CancelJobRequest(job_id="job", client_id="eve")), NotYours),
+        (Command(GoOfflineRequest(courier_id="none")), NotFound),
+        (Command(PlaceJobRequest(quote_id="job", client_id="ann")), WrongState),
+        (Command(SetZonesRequest(geojson="{", operator_id="op")), InvalidField),
     ],
 )
 def test_an_invalid_command_is_refused_without_a_change(command, error) -> None:
@@ -311,7 +316,7 @@ def test_a_courier_comes_online_once_and_keeps_the_number() -> None:
     bench.online()
     with pytest.raises(WrongState):
         bench.online()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.online("cy")
     bench.online("bo")
     assert queries.courier_numbers(bench.market, ["bo", "cy"]).tolist() == [1, 2]
@@ -325,7 +330,7 @@ def test_a_stale_pair_makes_no_offer() -> None:
     bench.online()
     bench.place()
     opened = bench.market.problem(PositionDelta.none(), bench.now)
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     events = bench.market.settle(opened, solve(opened.problem), bench.now)
     assert [event.WhichOneof("body") for event in events] == ["round_settled"]
     assert events[0].round_settled.overtaken == 1
@@ -359,12 +364,14 @@ def test_a_policy_with_a_notice_period_takes_effect_at_its_time() -> None:
     chosen = policy.load("colorado")
     bench = Bench(chosen)
     tomorrow = bench.now + 86_400_000_000
-    early = commands.SetPolicy(policy=policy.load("fairwork"), operator_id="olu", effective_us=tomorrow)
+    early = Command(
+        SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu", effective_time=timestamp(tomorrow))
+    )
     with pytest.raises(InvalidField, match="at least 14 d from now"):
         bench.do(early)
     with pytest.raises(InvalidField, match="past"):
-        bench.do(commands.SetPolicy(policy=chosen, operator_id="olu", effective_us=bench.now - 1))
-    bench.do(commands.SetPolicy(policy=policy.load("fairwork"), operator_id="olu"))
+        bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(bench.now - 1))))
+    bench.do(Command(SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu")))
     announced = queries.announced_policy(bench.market)
     assert announced.policy.name == "fairwork"
     bench.wait(14 * 86_400 - 1)

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, consumes, initialize, invariant, multiple, rule
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
@@ -23,11 +24,22 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.operations_service_pb2 import (
+    AdmitCourierRequest,
+    Assignment,
+    PauseIntakeRequest,
+    ResumeIntakeRequest,
+    SuspendAdmissionRequest,
+)
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 from matching.solve.round import solve
 from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
 from tests.dispatcher.market.engine.model_rush import BY_OPERATOR, CHANCE, CONSTRAINTS, WEST, RushRules
 from tests.dispatcher.market.engine.model_series import SeriesRules
-from tests.support.kit import Bench, call_by, place_at, spec, stop
+from tests.support.kit import Bench, call_by, intervention, place_at, spec, stop
 from tests.support.river import RiverCity
 from tests.support.translations import check_postings_translated
 from tests.support.zones import collection
@@ -92,17 +104,17 @@ class MarketModel(RushRules, SeriesRules):
             off = types_pb2.Load(persons=joins)
         if later:
             wanted.pickup_after.CopyFrom(timestamp(self.bench.now + later * SECOND))
-        ask = commands.QuoteJob if quote else commands.PlaceJob
-        self._try(ask(request=call_by("ann", job_id, self.count), job_id=job_id, client_id="ann", spec=wanted))
+        ask = QuoteJobRequest if quote else PlaceJobRequest
+        self._try(Command(ask(client_id="ann", spec=wanted), job_id, call_by("ann", job_id, self.count)))
         return multiple(job_id)
 
     @rule(job=jobs)
     def accept_quote(self, job):
-        self._try(commands.AcceptQuote(quote_id=job, client_id="ann"))
+        self._try(Command(PlaceJobRequest(quote_id=job, client_id="ann")))
 
     @rule(job=consumes(jobs))
     def cancel(self, job):
-        self._try(commands.CancelJob(job_id=job, client_id="ann"))
+        self._try(Command(CancelJobRequest(job_id=job, client_id="ann")))
 
     @rule(courier=COURIERS, at=NEAR, vehicle=st.sampled_from([CAR, 1, 4]))
     def go_online(self, courier, at, vehicle):
@@ -110,11 +122,11 @@ class MarketModel(RushRules, SeriesRules):
             profile=courier_pb.CourierProfile(vehicle_type=vehicle),
             position=types_pb2.Position(latitude=at[0], longitude=at[1]),
         )
-        self._try(commands.GoOnline(courier_id=courier, online=online))
+        self._try(Command(GoOnlineRequest(courier_id=courier, online=online)))
 
     @rule(courier=COURIERS)
     def go_offline(self, courier):
-        self._try(commands.GoOffline(courier_id=courier))
+        self._try(Command(GoOfflineRequest(courier_id=courier)))
 
     @rule(seconds=st.sampled_from([0, 1, 5, 19, 20, 60, 301, 1300, 4000]))
     def time_passes(self, seconds):
@@ -129,7 +141,7 @@ class MarketModel(RushRules, SeriesRules):
         offers = [offer for offer in queries.offers(self.bench.market).values() if offer.courier_id == courier]
         for offer in offers * (2 if twice else 1):
             answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=1 if accept else 2)
-            self._try(commands.AnswerOffer(courier_id=courier, answer=answer))
+            self._try(Command(AnswerOfferRequest(courier_id=courier, answer=answer)))
 
     @rule(courier=COURIERS, step=STEPS, late_s=st.sampled_from([None, None, -100, 0, 7, 300, 5000, 90_000]))
     def progress(self, courier, step, late_s):
@@ -141,16 +153,16 @@ class MarketModel(RushRules, SeriesRules):
             progress.reason = f"words of {courier}"
             if late_s is not None:
                 progress.occurred_time.CopyFrom(timestamp(self.bench.now - late_s * SECOND))
-            self._try(commands.ReportProgress(courier_id=courier, progress=progress))
+            self._try(Command(ReportProgressRequest(courier_id=courier, progress=progress)))
 
     @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, commands.RecordRegainedContact]))
     def contact(self, courier, what):
         """Lose contact with a phone. Later its jobs end, or contact returns."""
         known = queries.find_courier(self.bench.market, courier)
         if known is None or not known.HasField("silent_since"):
-            self._try(commands.RecordLostContact(courier_id=courier, last_heard_us=self.bench.now))
+            self._try(Command(commands.RecordLostContact(courier_id=courier, last_heard_us=self.bench.now)))
         else:
-            self._try(what(courier_id=courier))
+            self._try(Command(what(courier_id=courier)))
 
     @rule(job=jobs, courier=COURIERS, step=STEPS, number=st.sampled_from([0, 0, 1, 2]))
     def meddle(self, job, courier, step, number):
@@ -162,18 +174,18 @@ class MarketModel(RushRules, SeriesRules):
         kept = queries.find_job(self.bench.market, job)
         rater = "ann" if by_client or kept is None else kept.courier_id
         side = job_pb2.ACTOR_CLIENT if by_client else job_pb2.ACTOR_COURIER
-        rating = rating_pb.Rating(job_id=job, rater=side, rater_id=rater, stars=stars, tags=tags)
-        self._try(commands.RateJob(rating=rating))
+        rating = rating_pb.RateJobRequest(job_id=job, rater=side, rater_id=rater, stars=stars, tags=tags)
+        self._try(Command(rating))
 
     @rule(job=jobs)
     def tip(self, job):
-        self._try(commands.AddTip(client_id="ann", job_id=job, minor_units=100))
+        self._try(Command(AddTipRequest(client_id="ann", job_id=job, minor_units=100)))
 
     @rule(courier=COURIERS, kind=st.sampled_from([1, 2]), amount=st.integers(1, 3000))
     def pay_toll(self, courier, kind, amount):
         held = queries.find_courier(self.bench.market, courier)
         for job_id in held.job_ids[:1] if held is not None else ():
-            self._try(commands.AddExpense(courier_id=courier, job_id=job_id, kind=kind, minor_units=amount))
+            self._try(Command(AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=amount)))
 
     @rule(target=jobs, courier=COURIERS, pickup=NEAR, dropoff=NEAR)
     def operator_gives_new_job(self, courier, pickup, dropoff):
@@ -208,18 +220,18 @@ class MarketModel(RushRules, SeriesRules):
 
     @rule(job=jobs, courier=COURIERS, agreed=st.booleans(), accepts=st.booleans(), again=st.booleans())
     def operator_assigns(self, job, courier, agreed, accepts, again):
-        assignment = commands.Assignment(
+        assignment = Assignment(
             courier_id=courier,
             mode=pb.ASSIGNMENT_MODE_AGREED if agreed else pb.ASSIGNMENT_MODE_OFFER,
             evidence="on the phone",
-            accepted=CONSTRAINTS if accepts else frozenset(),
+            accepted_violations=CONSTRAINTS if accepts else frozenset(),
         )
-        kind = commands.ReassignJob if again else commands.AssignJob
-        self._try(kind(**BY_OPERATOR, job_id=job, assignment=assignment))
+        kind = "reassign_job" if again else "assign_job"
+        self._try(intervention(kind, job, **BY_OPERATOR, assignment=assignment))
 
-    @rule(job=jobs, kind=st.sampled_from([commands.UnassignJob, commands.RetryMatching, commands.CancelJobByOperator]))
+    @rule(job=jobs, kind=st.sampled_from(["unassign_job", "retry_matching", "cancel_job"]))
     def operator_changes_job(self, job, kind):
-        self._try(kind(**BY_OPERATOR, job_id=job))
+        self._try(intervention(kind, job, **BY_OPERATOR))
 
     @rule(job=jobs, stop=st.sampled_from([1, 2]), place=NEAR, accept_late=st.booleans())
     def operator_changes_stop(self, job, stop, place, accept_late):
@@ -227,7 +239,12 @@ class MarketModel(RushRules, SeriesRules):
         before = queries.find_job(self.bench.market, job)
         amounts = None if before is None else (before.fare.total.minor_units, before.pay.total.minor_units)
         self._try(
-            commands.ChangeStop(**BY_OPERATOR, job_id=job, stop=stop, place=place_at(place), accept_late=accept_late)
+            intervention(
+                "change_stop",
+                job,
+                change={"stop": stop, "place": place_at(place), "accept_late": accept_late},
+                **BY_OPERATOR,
+            )
         )
         if amounts is not None:
             after = queries.job(self.bench.market, job)
@@ -236,7 +253,7 @@ class MarketModel(RushRules, SeriesRules):
 
     @rule(courier=COURIERS)
     def operator_ends_shift(self, courier):
-        self._try(commands.EndShift(**BY_OPERATOR, courier_id=courier))
+        self._try(intervention("end_shift", courier, **BY_OPERATOR))
 
     @rule(courier=COURIERS, job=jobs, amount=st.sampled_from([-700, -100, 100, 700]), data=st.data())
     def operator_adjusts_pay(self, courier, job, amount, data):
@@ -246,26 +263,33 @@ class MarketModel(RushRules, SeriesRules):
             more = {"courier_id": earlier.courier_id, "corrected_decision_id": earlier.decision_id}
         else:
             more = {"courier_id": courier, "job_id": job if amount == 700 else ""}
-        self._try(commands.AdjustPay(**BY_OPERATOR, minor_units=amount, **more))
+        courier = more.pop("courier_id")
+        self._try(intervention("adjust_pay", courier, adjustment={"minor_units": amount, **more}, **BY_OPERATOR))
 
     @rule(job=jobs, amount=st.sampled_from([0, 1, 500]))
     def operator_refunds(self, job, amount):
-        self._try(commands.Refund(**BY_OPERATOR, job_id=job, minor_units=amount))
+        self._try(intervention("refund", job, refund_minor_units=amount, **BY_OPERATOR))
 
     @rule(courier=COURIERS, days=st.sampled_from([1, 14, 15]), suspend=st.booleans())
     def operator_admits(self, courier, days, suspend):
         expires = timestamp(self.bench.now + days * 86_400 * SECOND)
         document = courier_pb.CourierDocument(kind="licence", reference="D-1", expire_time=expires)
-        self._try(commands.AdmitCourier(**BY_OPERATOR, courier_id=courier, documents=(document,)))
+        self._try(Command(AdmitCourierRequest(courier_id=courier, documents=(document,), **BY_OPERATOR)))
         if suspend:
-            self._try(commands.SuspendAdmission(**BY_OPERATOR, courier_id=courier))
+            self._try(Command(SuspendAdmissionRequest(courier_id=courier, **BY_OPERATOR)))
 
     @rule(seconds=st.sampled_from([60, 4000]), resume=st.booleans())
     def operator_pauses_intake(self, seconds, resume):
         if resume:
-            self._try(commands.ResumeIntake(**BY_OPERATOR, zone="west"))
+            self._try(Command(ResumeIntakeRequest(zone="west", **BY_OPERATOR)))
         else:
-            self._try(commands.PauseIntake(**BY_OPERATOR, zone="west", until_us=self.bench.now + seconds * SECOND))
+            self._try(
+                Command(
+                    PauseIntakeRequest(
+                        zone="west", until_time=timestamp(self.bench.now + seconds * SECOND), **BY_OPERATOR
+                    )
+                )
+            )
 
     @rule()
     def tick(self):
@@ -282,31 +306,35 @@ class MarketModel(RushRules, SeriesRules):
             decision = explain(event, key.decision_id, key.person_id, queries.policy(self.bench.market))
             before = any(event.review_opened.review.decision_id == key.decision_id for event in self.bench.log)
             self._try(
-                commands.ContestDecision(
-                    person_id=key.person_id, decision=decision, statement="no", contested_before=before
+                Command(
+                    commands.ContestDecision(
+                        person_id=key.person_id, decision=decision, statement="no", contested_before=before
+                    )
                 )
             )
 
     @rule(courier=COURIERS)
     def ask_about(self, courier):
-        self._try(commands.OpenReview(operator_id="olu", subject_id=courier, statement="a complaint"))
+        self._try(Command(OpenReviewRequest(operator_id="olu", subject_id=courier, statement="a complaint")))
 
     @rule(reviewer=REVIEWERS, overturn=st.booleans(), level=st.sampled_from([2, 4, 5]))
     def review(self, reviewer, overturn, level):
-        self._try(commands.ClaimReview(reviewer_id=reviewer))
+        self._try(Command(ClaimReviewRequest(reviewer_id=reviewer)))
         open_reviews = queries.reviews(self.bench.market).values()
         held = next((kept for kept in open_reviews if kept.claimed_by == reviewer), None)
         if held is not None:
             standing = held.kind == pb.REVIEW_KIND_STANDING
             outcome = pb.REVIEW_OUTCOME_OVERTURNED if overturn else pb.REVIEW_OUTCOME_UPHELD
             self._try(
-                commands.DecideReview(
-                    reviewer_id=reviewer,
-                    review_id=held.review_id,
-                    outcome=outcome,
-                    reason="looked at it",
-                    level=level if standing and not overturn else 0,
-                    compensation_minor_units=50 if overturn else 0,
+                Command(
+                    DecideReviewRequest(
+                        reviewer_id=reviewer,
+                        review_id=held.review_id,
+                        outcome=outcome,
+                        reason="looked at it",
+                        level=level if standing and not overturn else 0,
+                        compensation_minor_units=50 if overturn else 0,
+                    )
                 )
             )
 
@@ -315,7 +343,7 @@ class MarketModel(RushRules, SeriesRules):
         chosen = load(policy)
         chosen.ClearField("notice_period")
         effective = self.bench.now + notice * SECOND
-        self._try(commands.SetPolicy(policy=chosen, operator_id="olu", effective_us=effective))
+        self._try(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(effective))))
 
     @rule()
     def solve_while_the_market_moves_on(self):
@@ -326,7 +354,7 @@ class MarketModel(RushRules, SeriesRules):
             return
         assignment = solve(opened.problem)
         for courier in list(queries.couriers(bench.market))[::2]:
-            self._try(commands.GoOffline(courier_id=courier))
+            self._try(Command(GoOfflineRequest(courier_id=courier)))
         bench.wait(30)
         events = bench.market.settle(opened, assignment, bench.now)
         bench.market.apply(events)

@@ -10,6 +10,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.events import EVENT_KINDS
 from dispatcher.core.redaction import Erased, people_in, redacted
@@ -21,7 +22,10 @@ from dispatcher.measures import Measures
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2
-from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
+from gig.v1.rating_service_pb2 import RateJobRequest
 from tests.support.kit import HERE, Bench, call_by, place_at, spec
 
 PSEUDONYM = "erased-0123456789abcdef"
@@ -34,12 +38,12 @@ NAMES = (
 JOBS = ("job-1", "corp", "job-2", "USD", "job-3", "job-4", "corp:eve", "job-5", "job-6", "job-7")
 NAME, JOB = st.sampled_from(NAMES), st.sampled_from(JOBS)
 METHODS = {
-    commands.PlaceJob: "JobService/PlaceJob",
-    commands.CancelJob: "JobService/CancelJob",
-    commands.GoOnline: "CourierService/GoOnline",
-    commands.GoOffline: "CourierService/GoOffline",
-    commands.RateJob: "RatingService/RateJob",
-    commands.ReportProgress: "CourierService/ReportProgress",
+    PlaceJobRequest: "JobService/PlaceJob",
+    CancelJobRequest: "JobService/CancelJob",
+    GoOnlineRequest: "CourierService/GoOnline",
+    GoOfflineRequest: "CourierService/GoOffline",
+    RateJobRequest: "RatingService/RateJob",
+    ReportProgressRequest: "CourierService/ReportProgress",
 }
 STEPS = st.one_of(
     st.tuples(st.just("place"), NAME, JOB),
@@ -73,12 +77,12 @@ class Script:
     def called(self, name: str) -> str:
         return self.name if name == self.person else name
 
-    def do(self, kind: type[commands.Command], **fields: object) -> None:
+    def do(self, kind: type, item_id: str = "", **fields: object) -> None:
         self.count += 1
         request_id = f"eve:{self.count}" if self.count % 3 else f"x:{self.count}:eve"
         request = call_by("somebody", request_id, method=METHODS.get(kind, "Other/Other"))
         with contextlib.suppress(DispatchError):
-            events = self.bench.market.decide(kind(request=request, **fields), self.bench.now)
+            events = self.bench.market.decide(Command(kind(**fields), item_id, request), self.bench.now)
             self.bench.take(events)
 
     def play(self, kind: str, *arguments: object) -> None:
@@ -96,7 +100,7 @@ class Script:
                 job_id, label = arguments[1], f"{arguments[0]}'s door"
                 wanted = spec()
                 wanted.pickup.label = label
-                self.do(commands.PlaceJob, job_id=job_id, client_id=names[0], spec=wanted)
+                self.do(PlaceJobRequest, job_id, client_id=names[0], spec=wanted)
             elif kind == "serve":
                 self.serve(names[0], names[1], str(arguments[2]))
             elif kind == "accept":
@@ -104,11 +108,11 @@ class Script:
             elif kind == "give up":
                 self.give_up(names[0], names[1], str(arguments[2]))
             elif kind == "cancel":
-                self.do(commands.CancelJob, job_id=arguments[1], client_id=names[0], reason="late")
+                self.do(CancelJobRequest, job_id=arguments[1], client_id=names[0], reason="late")
             elif kind == "online":
                 self.online(names[0])
             elif kind == "offline":
-                self.do(commands.GoOffline, courier_id=names[0], reason="tired")
+                self.do(GoOfflineRequest, courier_id=names[0], offline={"reason": "tired"})
             elif kind == "decline":
                 bench.round()
                 offer_id = queries.courier(bench.market, names[0]).offer_id
@@ -117,27 +121,29 @@ class Script:
                 self.rate(names[0], str(arguments[1]), arguments[2])
             elif kind == "block":
                 fields = {"client_id": names[0], "courier_id": names[1], "operator_id": names[2]}
-                self.do(commands.SetBlock, blocked=True, reason="asked", **fields)
+                self.do(SetBlockRequest, blocked=True, reason="asked", **fields)
             elif kind == "open":
                 fields = {"operator_id": names[0], "subject_id": names[1], "statement": "look"}
-                self.do(commands.OpenReview, **fields)
+                self.do(OpenReviewRequest, **fields)
             elif kind == "review":
                 self.review(names[0], names[1])
             elif kind == "answer":
                 self.answer_flag(names[0])
             else:
-                note = commands.RecordAccess(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
+                note = Command(
+                    commands.RecordAccess(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
+                )
                 bench.do(note)
 
     def online(self, courier: str) -> None:
         online = courier_pb.GoOnline(
             profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position
         )
-        self.do(commands.GoOnline, courier_id=courier, online=online)
+        self.do(GoOnlineRequest, courier_id=courier, online=online)
 
     def accept(self, client: str, courier: str, job_id: str) -> str:
         """Let a courier accept a job, and return the courier: another one may be nearer."""
-        self.do(commands.PlaceJob, job_id=job_id, client_id=client, spec=spec())
+        self.do(PlaceJobRequest, job_id, client_id=client, spec=spec())
         self.online(courier)
         self.bench.round()
         courier = self.bench.job(job_id).courier_id
@@ -153,20 +159,19 @@ class Script:
         courier = self.accept(client, courier, job_id)
         for step in ("ARRIVED", "PICKED_UP", "FAILED"):
             progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", reason="call my sister")
-            self.do(commands.ReportProgress, courier_id=courier, progress=progress)
+            self.do(ReportProgressRequest, courier_id=courier, progress=progress)
 
     def rate(self, rater: str, job_id: str, tags: object) -> None:
         job = self.bench.job(job_id)
         side = job_pb2.ACTOR_CLIENT if job.client_id == rater else job_pb2.ACTOR_COURIER
-        rating = rating_pb.Rating(job_id=job_id, rater=side, rater_id=rater, stars=1, comment="rude", tags=tags)
-        self.do(commands.RateJob, rating=rating)
+        self.do(RateJobRequest, job_id=job_id, rater=side, rater_id=rater, stars=1, comment="rude", tags=tags)
 
     def review(self, reviewer: str, other: str) -> None:
         for one in (reviewer, other):
             review_id = next(iter(queries.reviews(self.bench.market)))
-            self.do(commands.ClaimReview, reviewer_id=one, review_id=review_id)
+            self.do(ClaimReviewRequest, reviewer_id=one, review_id=review_id)
             decision = {"review_id": review_id, "outcome": 2, "reason": "heard both sides"}
-            self.do(commands.DecideReview, reviewer_id=one, **decision)
+            self.do(DecideReviewRequest, reviewer_id=one, **decision)
 
     def answer_flag(self, courier: str) -> None:
         """Contest the flag of a report."""
@@ -261,20 +266,20 @@ def test_the_market_refuses_repeated_requests_of_an_erased_person_and_of_nobody_
     """With other content, the request_id is free again. The client's cancellation withdraws an offer first."""
     real, calls = Script("corp", "corp"), []
 
-    def call(caller: str, kind: type[commands.Command], **fields: object) -> None:
+    def call(caller: str, kind: type, item_id: str = "", **fields: object) -> None:
         calls.append(call_by(caller, str(len(calls)), method=METHODS[kind]))
-        assert real.bench.do(kind(request=calls[-1], **fields))
+        assert real.bench.do(Command(kind(**fields), item_id, calls[-1]))
 
     online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
     for client, courier in (("corp", "bo"), ("ann", "corp")):
-        call(courier, commands.GoOnline, courier_id=courier, online=online)
+        call(courier, GoOnlineRequest, courier_id=courier, online=online)
         for job_id in (f"cancelled by {client}", f"withdrawn from {courier}"):
-            call(client, commands.PlaceJob, job_id=job_id, client_id=client, spec=spec())
+            call(client, PlaceJobRequest, job_id, client_id=client, spec=spec())
             real.bench.round()
             assert real.bench.state(job_id) == "OFFERED"
             if job_id.startswith("cancelled"):
-                call(client, commands.CancelJob, job_id=job_id, client_id=client)
-        call(courier, commands.GoOffline, courier_id=courier)
+                call(client, CancelJobRequest, job_id=job_id, client_id=client)
+        call(courier, GoOfflineRequest, courier_id=courier)
     erased = real.erased()
     found = redact([(event.sequence, event.SerializeToString()) for event in real.bench.log], erased)
     new = dict(zip(found.sequences, found.bodies, strict=True))

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.ids import deciders, set_deciders
 from dispatcher.explain.decisions import explain
@@ -15,6 +16,8 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from services.calls.caller import Caller
 from services.worker.streams.sessions import resume_token, session_id_of
 from tests.sizes import costly
@@ -42,18 +45,18 @@ def restarted(bench: Bench) -> None:
 
 
 def rate(bench: Bench, who: str, job_id: str, number: str) -> None:
-    rating = rating_pb.Rating(job_id=job_id, rater=1, rater_id=who, stars=1, tags=["safety"])
-    bench.do(commands.RateJob(request=call_by(who, number, method="RatingService/RateJob"), rating=rating))
+    rating = rating_pb.RateJobRequest(job_id=job_id, rater=1, rater_id=who, stars=1, tags=["safety"])
+    bench.do(Command(rating, identity=call_by(who, number, method="RatingService/RateJob")))
 
 
 def tip(bench: Bench, who: str, job_id: str, number: str) -> None:
     request = call_by(who, number, method="PayService/AddTip")
-    bench.do(commands.AddTip(request=request, client_id=who, job_id=job_id, minor_units=100))
+    bench.do(Command(AddTipRequest(client_id=who, job_id=job_id, minor_units=100), identity=request))
 
 
 def cancel(bench: Bench, who: str, job_id: str, number: str) -> None:
     request = call_by(who, number, method="JobService/CancelJob")
-    bench.do(commands.CancelJob(request=request, client_id=who, job_id=job_id))
+    bench.do(Command(CancelJobRequest(client_id=who, job_id=job_id), identity=request))
 
 
 def contest(bench: Bench, who: str, job_id: str, number: str) -> None:
@@ -64,12 +67,14 @@ def contest(bench: Bench, who: str, job_id: str, number: str) -> None:
         if key.job_id == job_id and key.kind == pb.DECISION_KIND_PRICE
     )
     request = call_by(who, number, method="TransparencyService/ContestDecision")
-    bench.do(commands.ContestDecision(request=request, person_id=who, decision=decision, statement="too much"))
+    bench.do(
+        Command(commands.ContestDecision(person_id=who, decision=decision, statement="too much"), identity=request)
+    )
 
 
 def erase(bench: Bench, who: str, _job_id: str, number: str) -> None:
     request = call_by(who, number, method="TransparencyService/EraseMyData")
-    bench.do(commands.ErasePerson(request=request, person_id=who, pseudonym="erased-1"))
+    bench.do(Command(commands.ErasePerson(person_id=who, pseudonym="erased-1"), identity=request))
 
 
 ACTS: tuple[Callable[[Bench, str, str, str], None], ...] = (rate, tip, cancel, contest, erase)

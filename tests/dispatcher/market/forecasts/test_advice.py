@@ -6,6 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
@@ -13,6 +14,7 @@ from dispatcher.market.engine.driver import Driver, SimulatedPositions
 from dispatcher.market.state.positions import PositionDelta
 from geo.positions.cells import area_cell
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import HERE, Bench, north
 
 NORTH, BETWEEN, FAR = north(5000), north(2500), north(90_000)
@@ -28,7 +30,7 @@ def two_places(jobs: int = 10, preset: str = "plain") -> Bench:
 
 def ask(bench: Bench, courier_id: str = "bo") -> courier_pb.Nudge | None:
     none = PositionDelta.none().numbers
-    bench.do(commands.RequestAdvice(courier_id=courier_id, numbers=none, latitude_e7=none, longitude_e7=none))
+    bench.do(Command(commands.RequestAdvice(courier_id=courier_id, numbers=none, latitude_e7=none, longitude_e7=none)))
     return queries.open_advice(bench.market, courier_id)
 
 
@@ -81,7 +83,7 @@ def test_advice_ends_with_the_shift_and_only_free_couriers_get_it() -> None:
     bench = two_places()
     bench.online()
     ask(bench)
-    bench.do(commands.GoOffline(courier_id="bo", reason=""))
+    bench.do(Command(GoOfflineRequest(courier_id="bo", offline={"reason": ""})))
     with pytest.raises(WrongState):
         ask(bench)
     assert outcomes_after(bench, 5) == [courier_pb.NUDGE_OUTCOME_WENT_OFFLINE]

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.log.verification import violations
@@ -17,7 +17,8 @@ from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, snapshot_pb2, types_pb2
-from gig.v1.job_service_pb2 import Dropoff
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import Dropoff, QuoteChangeRequest
 from tests.support.kit import HERE, START, Bench, north, spec, stop
 from tests.support.market.changes import accept, answer, dropoff, quote
 from tests.support.market.plans import checked_plan
@@ -143,7 +144,7 @@ def test_the_past_wait_stays_paid_if_the_client_removes_the_window(number: int) 
     bench.progress("PICKED_UP")
     bench.wait(3600)
     asked = {"client_id": "ann", "job_id": "job", "replace": True}
-    bench.do(commands.QuoteChange(stops=[], dropoff=Dropoff(), **asked))
+    bench.do(Command(QuoteChangeRequest(dropoff=Dropoff(), stops={"stops": []}, **asked)))
     assert HOUR <= span(bench.job().change.after.trip_duration) < HOUR + 60 * SECOND
 
 
@@ -201,7 +202,7 @@ def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports
             bench.progress("PICKED_UP", trip, trip)
             bench.wait(1900 - early_s)
             bench.progress("COMPLETED", trip, trip)
-            bench.do(commands.GoOffline(courier_id=trip))
+            bench.do(Command(GoOfflineRequest(courier_id=trip)))
         assert not len(trips_of_log(bench.log)[0])
         bench.online(at=north(-3000))
         place(bench, order(between=False))

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import FIRST
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
 from tests.support.kit import Bench
 
 
@@ -26,7 +27,7 @@ def pick_up(bench: Bench, code: str, late_s: int = 0) -> None:
     progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_PICKED_UP", code=code)
     if late_s:
         progress.occurred_time.CopyFrom(timestamp(bench.now - late_s * SECOND))
-    bench.do(commands.ReportProgress(courier_id="bo", progress=progress))
+    bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
 
 
 def code_of(bench: Bench) -> str:

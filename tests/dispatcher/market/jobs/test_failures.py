@@ -7,7 +7,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
 from dispatcher.core.times import duration
 from dispatcher.explain.decisions import explain
 from dispatcher.money import ledger
@@ -15,7 +14,7 @@ from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import Served, Surge, price_job, served_fare
 from dispatcher.money.tariffs import rates_of
 from gig.v1 import events_pb2, job_pb2, policy_pb2
-from tests.support.kit import Bench, stop
+from tests.support.kit import Bench, intervention, stop
 
 PLACES = (40.753, -73.985), (40.757, -73.973), (40.77, -73.96)
 
@@ -37,7 +36,7 @@ def after(*steps: str) -> Bench:
 
 
 def end(bench: Bench, by: str = "courier") -> events_pb2.Event:
-    cancel = commands.CancelJobByOperator(operator_id="olu", reason="flat tyre", job_id="job")
+    cancel = intervention("cancel_job", "job", operator_id="olu", reason="flat tyre")
     events = bench.progress("FAILED") if by == "courier" else bench.do(cancel)
     return next(event for event in events if event.HasField("job_failed"))
 

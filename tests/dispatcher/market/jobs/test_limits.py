@@ -9,7 +9,7 @@ import pytest
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, PolicyError
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import copied
@@ -17,6 +17,9 @@ from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.calls.errors import status_of
 from tests.support.kit import HERE, START, Bench, place_at, spec
 
@@ -78,9 +81,9 @@ def test_every_preset_refuses_trips_beyond_its_limit(name) -> None:
     later = copied(wanted)
     later.pickup_after.CopyFrom(timestamp(START + 4 * 3600 * SECOND))
     for command in (
-        commands.QuoteJob(job_id="a", client_id="ann", spec=wanted),
-        commands.PlaceJob(job_id="b", client_id="ann", spec=wanted),
-        commands.PlaceJob(job_id="c", client_id="ann", spec=later),
+        Command(QuoteJobRequest(client_id="ann", spec=wanted), item_id="a"),
+        Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="b"),
+        Command(PlaceJobRequest(client_id="ann", spec=later), item_id="c"),
     ):
         fault = refusal(bench.do, command)
         assert (fault.field, fault.reason) == ("spec.dropoff.position", "TRIP_TOO_LONG")
@@ -104,7 +107,7 @@ def test_a_shift_of_more_than_seven_days_is_refused() -> None:
         position = place_at(HERE).position
         profile = courier_pb.CourierProfile(vehicle_type=1)
         going = courier_pb.GoOnline(profile=profile, position=position, shift_end=timestamp(until))
-        bench.do(commands.GoOnline(courier_id="bo", online=going))
+        bench.do(Command(GoOnlineRequest(courier_id="bo", online=going)))
 
     assert refusal(online, latest + SECOND).field == "online.shift_end"
     online(latest)
@@ -113,9 +116,9 @@ def test_a_shift_of_more_than_seven_days_is_refused() -> None:
 @pytest.mark.parametrize(("name", "days"), [("start_time", 367), ("end_time", 3661)])
 def test_an_emergency_cap_is_near_the_present(name, days) -> None:
     bench, chosen = Bench(), policy.load("plain")
-    cap = chosen.surge.emergency_caps.add(cap_percent=100, reason="a storm")
+    command = Command(SetPolicyRequest(policy=chosen, operator_id="olu"))
+    cap = command.request.policy.surge.emergency_caps.add(cap_percent=100, reason="a storm")
     getattr(cap, name).CopyFrom(timestamp(START + days * DAY_S * SECOND))
-    command = commands.SetPolicy(policy=chosen, operator_id="olu")
     assert refusal(bench.do, command).field == f"policy.surge.emergency_caps[0].{name}"
     getattr(cap, name).CopyFrom(timestamp(START + (days - 1) * DAY_S * SECOND))
     bench.do(command)

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, span, timestamp
@@ -29,8 +30,10 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest, SetDestinationRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from services.worker.host.applied_event import applied
-from tests.support.kit import HERE, THERE, Bench
+from tests.support.kit import HERE, THERE, Bench, Phone
 
 FAR = (40.95, -73.98)
 PRESETS = ["plain", "nyc-tlc", "prop22", "fairwork", "shared", "city"]
@@ -51,7 +54,7 @@ def report(
         progress.occurred_time.CopyFrom(timestamp(at_us))
     if seen is not None:
         bench.market.use_phones(Phones(lambda _courier_id: seen, lambda numbers: (numbers, numbers)))
-    return bench.do(commands.ReportProgress(courier_id="bo", progress=progress, clock_offset_us=offset_us))
+    return bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(behind_us=offset_us)))
 
 
 def sightings(*rows: tuple[int, tuple[float, float]]) -> Sightings:
@@ -124,7 +127,9 @@ def spent(rows: Rows, until_us: int) -> dict[int, int]:
 def look_elsewhere(bench: Bench, now_us: int) -> None:
     """Change the courier's record, so that the clocks can be compared at this time."""
     bench.now = now_us
-    bench.do(commands.SetDestination(courier_id="bo", destination=types_pb2.Position(latitude=40.7, longitude=-74.0)))
+    bench.do(
+        Command(SetDestinationRequest(courier_id="bo", destination=types_pb2.Position(latitude=40.7, longitude=-74.0)))
+    )
 
 
 def steps_of(plan: list[job_pb2.PlanStop], arrive: bool) -> list[tuple[str, str]]:
@@ -177,7 +182,7 @@ def test_steps_reported_late_count_as_if_they_had_been_reported_at_once(
                 bench.now = max(bench.now, moment)
             send(late, waiting)
             for bench in (at_once, late):
-                bench.do(commands.GoOffline(courier_id="bo"))
+                bench.do(Command(GoOfflineRequest(courier_id="bo")))
     late.now = moment + silence_s * SECOND
     send(late, waiting)
     assert violations(late.log) == []
@@ -271,7 +276,7 @@ def test_positions_limit_the_time_of_a_claimed_arrival() -> None:
 def test_the_present_error_of_the_devices_clock_is_corrected_and_not_the_one_on_the_log() -> None:
     bench = Bench()
     bench.assign()
-    bench.do(commands.RecordClockOffset(courier_id="bo", offset_us=-120 * SECOND))
+    bench.do(Command(commands.RecordClockOffset(courier_id="bo", offset_us=-120 * SECOND)))
     bench.now += 1_000 * SECOND
     (event,) = report(bench, "ARRIVED", at_us=bench.now - 900 * SECOND, offset_us=600 * SECOND)
     assert micros(event.courier_arrived.occurred.time) == bench.now - 300 * SECOND
@@ -303,9 +308,9 @@ def test_tips_and_ratings_are_possible_after_the_report() -> None:
     report(bench, "COMPLETED", at_us=bench.now - 1_000 * SECOND)
     assert micros(bench.job().end_report_time) == bench.now
     bench.now += 59 * SECOND
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=200))
-    rating = rating_pb.Rating(job_id="job", rater=job_pb2.ACTOR_CLIENT, rater_id="ann", stars=5)
-    bench.do(commands.RateJob(rating=rating))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=200)))
+    rating = rating_pb.RateJobRequest(job_id="job", rater=job_pb2.ACTOR_CLIENT, rater_id="ann", stars=5)
+    bench.do(Command(rating))
     bench.now += 2 * SECOND
     with pytest.raises(WrongState):
-        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=100))
+        bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))

@@ -7,12 +7,16 @@ from collections.abc import Callable
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from gig.v1 import job_pb2, series_pb2, types_pb2
-from tests.support.kit import Bench, north, place_at, spec, stop
+from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
+from gig.v1.operations_service_pb2 import PauseIntakeRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
+from gig.v1.series_pb2 import CreateSeriesRequest
+from tests.support.kit import Bench, intervention, north, place_at, spec, stop
 from tests.support.market.changes import ELSEWHERE, NEXT_DOOR, accept, answer, dropoff, quote, riding, state_of
 from tests.support.zones import collection, square
 
@@ -27,9 +31,9 @@ Call = Callable[[Bench, job_pb2.Stop, Callable[[], None]], object]
 
 def forbid(bench: Bench, rule: str, at: tuple[float, float] = INSIDE, for_s: int = 3600) -> None:
     zone = square(at[1] - 0.002, at[0] - 0.002, 0.004, name="north", rule="queue" if rule == "pause" else rule)
-    bench.do(commands.SetZones(operator_id="olu", geojson=collection(zone)))
+    bench.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(zone))))
     if rule == "pause":
-        bench.do(commands.PauseIntake(**BY, zone="north", until_us=bench.now + for_s * SECOND))
+        bench.do(Command(PauseIntakeRequest(zone="north", until_time=timestamp(bench.now + for_s * SECOND), **BY)))
 
 
 def placing(bench, wanted, rule) -> None:
@@ -38,16 +42,16 @@ def placing(bench, wanted, rule) -> None:
 
 
 def accepting_a_quote(bench, wanted, rule) -> None:
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(stops=[wanted])))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec(stops=[wanted])), item_id="job"))
     rule()
-    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
 
 
 def creating_a_series(bench, wanted, rule) -> None:
     rule()
     first = spec(stops=[wanted], pickup_after=timestamp(bench.now + 600 * SECOND))
     recurrence = series_pb2.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
-    bench.do(commands.CreateSeries(series_id="run", client_id="ann", spec=first, recurrence=recurrence))
+    bench.do(Command(CreateSeriesRequest(client_id="ann", spec=first, recurrence=recurrence), item_id="run"))
 
 
 def quoting_a_change(bench, wanted, rule) -> None:
@@ -76,7 +80,11 @@ def correcting(bench, wanted, rule) -> None:
     wrong.place.CopyFrom(place_at(OUTSIDE))
     bench.place(stops=[wrong])
     rule()
-    bench.do(commands.ChangeStop(**BY, job_id="job", stop=job_pb2.STOP_KIND_BETWEEN, number=1, place=wanted.place))
+    bench.do(
+        intervention(
+            "change_stop", "job", change={"stop": job_pb2.STOP_KIND_BETWEEN, "place": wanted.place, "number": 1}, **BY
+        )
+    )
 
 
 # With the field that an error names. A request that only accepts a quote has none.
@@ -131,27 +139,27 @@ def test_a_quote_expires_with_its_first_window(window: str) -> None:
     bench = Bench()
     closes = timestamp(bench.now + 30 * SECOND)
     wanted = spec(**{window: [stop(OUTSIDE, before=closes)] if window == "stops" else closes})
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=wanted))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=wanted), item_id="job"))
     bench.now = micros(closes)
     with pytest.raises(WrongState, match="expired"):
-        bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+        bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
 
 
 def test_a_quote_for_now_holds_after_its_earliest_pickup() -> None:
     bench = Bench()
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(pickup_after=timestamp(bench.now))))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec(pickup_after=timestamp(bench.now))), item_id="job"))
     bench.now = micros(bench.job().quote_expire_time) - 1
-    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     assert bench.state() == "QUEUED"
 
 
 def test_a_quote_is_refused_if_a_new_policy_no_longer_serves_its_trip() -> None:
     bench, shorter = Bench(), policy.load("plain")
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(dropoff=north(20_000))))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec(dropoff=north(20_000))), item_id="job"))
     shorter.jobs.longest_trip.FromSeconds(600)
-    bench.do(commands.SetPolicy(operator_id="olu", policy=shorter))
+    bench.do(Command(SetPolicyRequest(operator_id="olu", policy=shorter)))
     with pytest.raises(WrongState, match="the quote no longer holds") as raised:
-        bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+        bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     assert raised.value.reason == "TRIP_TOO_LONG"
 
 

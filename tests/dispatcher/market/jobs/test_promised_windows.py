@@ -9,10 +9,11 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import QuoteJobRequest
 from tests.support.kit import Bench, LatLng, spec
 
 # Time until the requested pickup, within the policy's lead time.
@@ -61,7 +62,7 @@ def test_the_courier_at_the_pickup_can_keep_a_window_of_the_quoted_duration(
     wanted_us = bench.now + SOON_S * SECOND
     more = {"pickup_after": timestamp(wanted_us)}
     if named:
-        bench.do(commands.QuoteJob(job_id="quote", client_id="ann", spec=spec(start, end, **more)))
+        bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec(start, end, **more)), item_id="quote"))
         quoted_us = span(bench.job("quote").trip_duration)
         assume(quoted_us)  # a window of no length is refused
         more["dropoff_before"] = timestamp(wanted_us + quoted_us)

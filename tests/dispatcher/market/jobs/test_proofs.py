@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
@@ -13,6 +14,8 @@ from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.jobs.proofs import MAX_PROOFS
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
+from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import Bench
 
 PHOTO, SIGNATURE = job_pb2.PROOF_KIND_PHOTO, job_pb2.PROOF_KIND_SIGNATURE
@@ -32,7 +35,7 @@ def aboard(proof: job_pb2.ProofKind = job_pb2.PROOF_KIND_UNSPECIFIED) -> Bench:
 def add(bench: Bench, kind: job_pb2.ProofKind = PHOTO, sha256: str = "ab" * 32, courier_id: str = "bo") -> int:
     """Add a file, and return the number of events."""
     proof = job_pb2.ProofFile(kind=kind, sha256=sha256, media_type="image/png", size_bytes=8)
-    return len(bench.do(commands.AddProof(courier_id=courier_id, job_id="job", proof=proof)))
+    return len(bench.do(Command(commands.AddProof(courier_id=courier_id, job_id="job", proof=proof))))
 
 
 @pytest.mark.parametrize(("required", "other"), [(PHOTO, SIGNATURE), (SIGNATURE, PHOTO)])
@@ -53,7 +56,7 @@ def test_a_code_can_be_the_proof() -> None:
     with pytest.raises(WrongState, match="needs its drop-off code"):
         bench.progress("COMPLETED")
     progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_COMPLETED", code=code)
-    bench.do(commands.ReportProgress(courier_id="bo", progress=progress))
+    bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
     assert (bench.state(), queries.stop_code(bench.market, bench.job(), LAST)) == ("COMPLETED", "")
 
 
@@ -80,7 +83,7 @@ def test_an_erasure_removes_the_digests_of_the_files(person) -> None:
     bench = aboard(PHOTO)
     add(bench)
     bench.progress("COMPLETED")
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=100))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
     erased = Erased(person, "erased-1", frozenset({"job"} if person == "ann" else ()))
     log = [redacted(copied(event), erased) for event in bench.log]
     assert not any(b"abab" in event.SerializeToString() for event in log)

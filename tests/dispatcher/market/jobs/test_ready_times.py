@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import LogVerifier
@@ -13,6 +13,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.measures.report import reading_of
 from gig.v1 import job_pb2, job_service_pb2, types_pb2
+from gig.v1.job_service_pb2 import ReportReadyRequest
 from tests.support.kit import HERE, START, Bench, LatLng, north
 from tests.support.market.changes import accept, quote
 from tests.support.market.scheduling import confirm, reserved, scheduling, until_pickup
@@ -53,8 +54,8 @@ def deliver(bench: Bench, job_id: str, waits_s: int) -> job_pb2.Job:
 
 
 def report(bench: Bench, in_s: int | None = None, by: str = "ann", role: str = "client") -> job_pb2.Job:
-    ready_us = None if in_s is None else bench.now + in_s * SECOND
-    bench.do(commands.ReportReady(job_id="job", reporter_id=by, role=role, ready_us=ready_us))
+    ready = None if in_s is None else timestamp(bench.now + in_s * SECOND)
+    bench.do(Command(ReportReadyRequest(job_id="job", reporter_id=by, ready_time=ready), role=role))
     return bench.job()
 
 

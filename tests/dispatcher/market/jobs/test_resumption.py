@@ -8,18 +8,20 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotYours
 from dispatcher.core.times import SECOND, micros, timestamp
-from gig.v1 import job_pb2
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide
-from tests.support.kit import THERE, Bench
+from tests.support.kit import THERE, Bench, intervention
 from tests.support.phones import PhoneBench
 
-SILENCE = commands.GoOffline(courier_id="bo", reason="the phone was silent", fault=job_pb2.FAULT_NOBODY)
+SILENCE = Command(commands.EndSilentShift(courier_id="bo"))
 Meanwhile = Callable[[PhoneBench], object]
 
 
-def lost(by: commands.Command = SILENCE) -> PhoneBench:
+def lost(by: Command = SILENCE) -> PhoneBench:
     """Return a market in which Bo has been at the pickup for 5 minutes, and has then lost the job."""
     bench = PhoneBench(policy.load("plain"))
     bench.online()
@@ -87,7 +89,7 @@ def test_a_late_report_brings_back_a_job_that_nobody_holds(meanwhile: Meanwhile,
         give_to_cy,
         let_cy_finish_long_ago,
         take_another_job,
-        lambda bench: bench.do(commands.CancelJob(client_id="ann", job_id="job", reason="")),
+        lambda bench: bench.do(Command(CancelJobRequest(client_id="ann", job_id="job", reason=""))),
     ],
 )
 def test_a_late_report_about_a_job_that_cannot_return_opens_one_review_that_can_pay(meanwhile: Meanwhile) -> None:
@@ -107,12 +109,12 @@ def test_a_late_report_about_a_job_that_cannot_return_opens_one_review_that_can_
 @pytest.mark.parametrize(
     "by",
     [
-        commands.GoOffline(courier_id="bo"),
-        commands.UnassignJob(operator_id="olga", job_id="job", reason="asked"),
-        commands.EndShift(operator_id="olga", courier_id="bo", reason="asked"),
+        Command(GoOfflineRequest(courier_id="bo")),
+        intervention("unassign_job", "job", operator_id="olga", reason="asked"),
+        intervention("end_shift", "bo", operator_id="olga", reason="asked"),
     ],
 )
-def test_a_courier_cannot_take_back_a_job_that_a_person_has_released(by: commands.Command) -> None:
+def test_a_courier_cannot_take_back_a_job_that_a_person_has_released(by: Command) -> None:
     bench = lost(by)
     with pytest.raises(NotYours, match="not assigned"):
         bench.progress("PICKED_UP")

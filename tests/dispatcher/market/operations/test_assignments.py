@@ -6,6 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
@@ -13,7 +14,8 @@ from dispatcher.languages.reasons import sentence_of, with_sentences
 from dispatcher.market import queries
 from gig.v1 import job_pb2, policy_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb
-from tests.support.kit import Bench, place_at
+from gig.v1.oversight_service_pb2 import SetBlockRequest
+from tests.support.kit import Bench, intervention, place_at
 from tests.support.market.operations import AGREED, BY, assign, to
 
 FAR = (41.2, -73.98)
@@ -72,7 +74,7 @@ def test_a_plan_that_breaks_constraints_needs_their_acceptance_by_name() -> None
         assign(bench)
     names = refused.value.metadata["constraints"].split(", ")
     assert "reach" in names
-    event = assign(bench, accepted=frozenset(names))[0]
+    event = assign(bench, accepted_violations=frozenset(names))[0]
     assert any("too long" in text for text in with_sentences(event).operator_acted.intervention.accepted_violations)
 
 
@@ -81,14 +83,14 @@ def test_no_operator_can_overload_a_vehicle() -> None:
     bench.online(capacity=types_pb2.Load(persons=1))
     bench.place(load=types_pb2.Load(persons=3))
     with pytest.raises(WrongState, match="2 more persons"):
-        assign(bench, accepted=frozenset({"capacity_persons"}))
+        assign(bench, accepted_violations=frozenset({"capacity_persons"}))
 
 
 def test_a_blocked_pair_stays_apart() -> None:
     bench = waiting()
-    bench.do(commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu"))
+    bench.do(Command(SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu")))
     with pytest.raises(WrongState, match="SetBlock"):
-        assign(bench, mode=AGREED, accepted=frozenset({"excluded"}))
+        assign(bench, mode=AGREED, accepted_violations=frozenset({"excluded"}))
 
 
 def test_a_busy_courier_gets_one_more_job_only_if_the_policy_allows_it() -> None:
@@ -100,7 +102,7 @@ def test_a_busy_courier_gets_one_more_job_only_if_the_policy_allows_it() -> None
     bench = Bench(policy.load("shared"))
     bench.hold(["job"])
     bench.place("other", kind=types_pb2.JOB_KIND_DELIVERY)
-    assign(bench, "other", mode=AGREED, accepted=frozenset({"promise", "latest", "ride"}))
+    assign(bench, "other", mode=AGREED, accepted_violations=frozenset({"promise", "latest", "ride"}))
     plan = [stop.job_id for stop in queries.courier(bench.market, "bo").plan]
     assert sorted(plan) == ["job", "job", "other", "other"]
 
@@ -108,7 +110,7 @@ def test_a_busy_courier_gets_one_more_job_only_if_the_policy_allows_it() -> None
 def test_an_unassigned_job_waits_again_and_the_courier_is_not_at_fault() -> None:
     bench = Bench()
     bench.assign()
-    events = bench.do(commands.UnassignJob(**BY, job_id="job"))
+    events = bench.do(intervention("unassign_job", "job", **BY))
     assert (bench.state(), bench.courier_state()) == ("QUEUED", "FREE")
     released = next(event.job_released for event in events if event.HasField("job_released"))
     assert (released.fault, sentence_of(released)) == (job_pb2.FAULT_NOBODY, "an operator decided it")
@@ -120,8 +122,8 @@ def test_a_job_on_board_cannot_change_its_courier() -> None:
     bench.progress("PICKED_UP")
     bench.online("cy")
     for command in (
-        commands.UnassignJob(**BY, job_id="job"),
-        commands.ReassignJob(**BY, job_id="job", assignment=to("cy")),
+        intervention("unassign_job", "job", **BY),
+        intervention("reassign_job", "job", assignment=to("cy"), **BY),
     ):
         with pytest.raises(WrongState, match="picked_up"):
             bench.do(command)
@@ -132,10 +134,10 @@ def test_a_reassigned_job_leaves_its_courier_only_if_the_other_one_can_get_it() 
     bench.assign()
     bench.online("cy", at=FAR)
     with pytest.raises(WrongState):
-        bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)))
+        bench.do(intervention("reassign_job", "job", assignment=to("cy", AGREED), **BY))
     assert bench.job().courier_id == "bo"
     bench.online("di")
-    bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("di", AGREED)))
+    bench.do(intervention("reassign_job", "job", assignment=to("di", AGREED), **BY))
     assert (bench.state(), bench.job().courier_id, bench.courier_state("bo")) == ("ASSIGNED", "di", "FREE")
 
 
@@ -145,7 +147,7 @@ def test_matching_considers_a_courier_again_who_declined() -> None:
     bench.answer(bench.job().offer_id, accept=False)
     bench.round()
     assert bench.state() == "QUEUED"
-    bench.do(commands.RetryMatching(**BY, job_id="job"))
+    bench.do(intervention("retry_matching", "job", **BY))
     bench.round()
     assert bench.state() == "OFFERED"
 
@@ -156,13 +158,13 @@ def test_a_job_that_expired_more_than_a_day_ago_stays_expired() -> None:
     bench.wait(3600)
     bench.wait(100_000)
     with pytest.raises(WrongState, match="must place it again"):
-        bench.do(commands.RetryMatching(**BY, job_id="job"))
+        bench.do(intervention("retry_matching", "job", **BY))
 
 
 def test_the_end_of_a_shift_returns_jobs_that_wait_for_their_pickup() -> None:
     bench = Bench()
     bench.assign()
-    bench.do(commands.EndShift(**BY, courier_id="bo"))
+    bench.do(intervention("end_shift", "bo", **BY))
     assert (bench.state(), bench.courier_state()) == ("QUEUED", "OFFLINE")
 
 
@@ -170,7 +172,7 @@ def test_a_shift_with_a_job_on_board_ends_after_the_last_drop_off() -> None:
     bench = Bench()
     bench.assign()
     bench.progress("PICKED_UP")
-    bench.do(commands.EndShift(**BY, courier_id="bo"))
+    bench.do(intervention("end_shift", "bo", **BY))
     assert bench.courier_state() == "WITH_JOB"
     bench.progress("COMPLETED")
     assert bench.courier_state() == "OFFLINE"
@@ -180,7 +182,7 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
     bench = Bench()
     bench.assign()
     bench.online("di")
-    events = bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("di", AGREED)))
+    events = bench.do(intervention("reassign_job", "job", assignment=to("di", AGREED), **BY))
     found = {}
     for event in events:
         for key in decisions_of(event):

@@ -5,12 +5,13 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import types_pb2
-from tests.support.kit import THERE, Bench
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from tests.support.kit import THERE, Bench, intervention
 from tests.support.market.operations import AGREED, BY, OFFER, assign, to
 from tests.support.market.scheduling import (
     HOUR,
@@ -24,7 +25,7 @@ from tests.support.market.scheduling import (
     until_pickup,
 )
 
-UNASSIGN = commands.UnassignJob(**BY, job_id="job")
+UNASSIGN = intervention("unassign_job", "job", **BY)
 
 
 def asked(bench: Bench) -> set[str]:
@@ -51,8 +52,8 @@ def test_an_unassigned_job_is_not_offered_straight_back(how, offers) -> None:
         bench.answer(bench.job().offer_id, *lost)
     if how.startswith("other"):
         bench.online("cy", THERE)
-        command = commands.AssignJob if how.endswith("offer") else commands.ReassignJob
-        bench.do(command(**BY, job_id="job", assignment=to("cy")))
+        kind = "assign_job" if how.endswith("offer") else "reassign_job"
+        bench.do(intervention(kind, "job", **BY, assignment=to("cy")))
         bench.answer(bench.job().offer_id, "cy", accept=False)
     else:
         bench.do(UNASSIGN)
@@ -86,7 +87,7 @@ def test_a_courier_whom_an_operator_chooses_for_a_scheduled_job_does_it(chosen, 
     bench = Bench(chosen)
     bench.online("bo", THERE)
     if offline:
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.online("cy")
     scheduled(bench, in_s=in_s)
     bench.wait(0)
@@ -116,7 +117,7 @@ def test_a_job_of_a_series_can_be_reserved_by_hand() -> None:
 def test_a_job_that_its_chosen_courier_does_not_confirm_goes_to_others() -> None:
     bench = Bench()
     bench.online()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.online("cy")
     scheduled(bench)
     assign(bench, mode=AGREED)

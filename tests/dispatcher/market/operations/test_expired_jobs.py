@@ -6,14 +6,17 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
-from tests.support.kit import START, THERE, Bench, spec, stop
+from gig.v1.job_service_pb2 import QuoteJobRequest
+from gig.v1.oversight_service_pb2 import SetZonesRequest
+from tests.support.kit import START, THERE, Bench, intervention, spec, stop
 from tests.support.market.operations import BY
 from tests.support.zones import collection, square
 
@@ -44,7 +47,9 @@ def expired(bench: Bench, **more: object) -> job_pb2.Job:
 
 
 def retry(bench: Bench, job: job_pb2.Job, delay_s: int = 0) -> None:
-    bench.do(commands.RetryMatching(**BY, job_id="job", delay_us=delay_s * SECOND, past=commands.PastJob(job=job)))
+    bench.do(
+        intervention("retry_matching", "job", delay=duration(delay_s * SECOND), past=commands.PastJob(job=job), **BY)
+    )
 
 
 @pytest.mark.parametrize("preset", ["plain", "shared"])
@@ -88,7 +93,9 @@ def test_a_job_outside_new_zones_stays_expired() -> None:
     bench = Bench()
     job = expired(bench)
     bench.do(
-        commands.SetZones(geojson=collection(square(10, 10, 1, name="far", rule="service_area")), operator_id="olu")
+        Command(
+            SetZonesRequest(geojson=collection(square(10, 10, 1, name="far", rule="service_area")), operator_id="olu")
+        )
     )
     with pytest.raises(WrongState, match="cannot be queued again"):
         retry(bench, job)
@@ -98,7 +105,7 @@ def test_neither_a_quote_nor_the_job_of_an_erased_client_is_queued() -> None:
     bench = Bench()
     with pytest.raises(WrongState, match="erased"):
         retry(bench, expired(bench, client_id="erased-0123456789abcdef"))
-    bench.do(commands.QuoteJob(job_id="quote", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
     bench.wait(600)
     with pytest.raises(WrongState, match="expired"):
-        bench.do(commands.RetryMatching(**BY, job_id="quote"))
+        bench.do(intervention("retry_matching", "quote", **BY))

@@ -5,14 +5,17 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import LAST, key_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
-from tests.support.kit import HERE, Bench, place_at, stop
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import QuoteChangeRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest
+from tests.support.kit import HERE, Bench, intervention, place_at, stop
 from tests.support.market.operations import AGREED, BY, assign, to
 from tests.support.phones import PhoneBench, between
 
@@ -47,7 +50,9 @@ def code(bench: Bench, number: int) -> str:
 
 def hand_over(bench: Bench, courier_id: str = "cy", share: float | None = None, **more: object) -> None:
     place = None if share is None else place_at(between(HERE, END, share))
-    bench.do(commands.HandOverJob(**BY, job_id="job", assignment=to(courier_id, AGREED, **more), place=place))
+    bench.do(
+        intervention("hand_over_job", "job", assignment=to(courier_id, AGREED, **more), handover_place=place, **BY)
+    )
 
 
 def paid(bench: Bench) -> dict[str, int]:
@@ -106,7 +111,7 @@ def test_the_next_courier_needs_room_and_skills_for_what_is_aboard(profile, text
     assign(bench, mode=AGREED)
     bench.progress("PICKED_UP")
     with pytest.raises(WrongState, match=text):
-        hand_over(bench, accepted=frozenset({"capacity_parcels"}))
+        hand_over(bench, accepted_violations=frozenset({"capacity_parcels"}))
     assert bench.job().courier_id == "bo"
 
 
@@ -137,7 +142,7 @@ def test_a_handover_that_is_still_open_goes_to_a_third_courier_at_the_same_place
 
 def test_a_shift_that_is_closing_ends_with_the_handover() -> None:
     bench = aboard()
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.online("cy")
     hand_over(bench)
     assert bench.courier_state() == "OFFLINE"
@@ -149,7 +154,7 @@ def test_the_stop_of_a_handover_cannot_be_left_out_and_costs_the_client_nothing(
     bench.online("cy")
     hand_over(bench, share=0.1)
     with pytest.raises(WrongState, match="keep this stop"):
-        bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=(stop(END),), dropoff=None))
+        bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": (stop(END),)})))
     with pytest.raises(WrongState, match="without its load"):
         bench.progress("FAILED", courier_id="cy", stop=1)
     bench.progress("ARRIVED", courier_id="cy", stop=1)
@@ -165,7 +170,7 @@ def test_nothing_is_held_from_a_courier_who_drives_only_their_own_part() -> None
     bench.place(kind=DELIVERY, dropoff=END)
     assign(bench, courier_id="al", mode=AGREED)
     bench.progress("PICKED_UP", courier_id="al")
-    bench.do(commands.AddExpense(courier_id="al", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=200))
+    bench.do(Command(AddExpenseRequest(courier_id="al", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=200)))
     bench.wait(4 * 3600)
     bench.restart()
     bench.online("bo", between(HERE, END, 0.7))
@@ -181,7 +186,7 @@ def test_a_handover_needs_a_pickup_and_an_agreement() -> None:
     bench = aboard()
     bench.online("cy")
     with pytest.raises(InvalidField, match="ask the courier first"):
-        bench.do(commands.HandOverJob(**BY, job_id="job", assignment=to("cy")))
+        bench.do(intervention("hand_over_job", "job", assignment=to("cy"), **BY))
     bench = Bench()
     bench.assign()
     with pytest.raises(WrongState, match="reassign the job"):

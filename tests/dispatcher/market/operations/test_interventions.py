@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.redaction import Erased
 from dispatcher.explain.decisions import explain
@@ -17,21 +17,25 @@ from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market
 from gig.v1 import events_pb2, job_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
-from tests.support.kit import Bench, call_by, place_at
+from gig.v1.operations_service_pb2 import AdmitCourierRequest, Assignment
+from tests.support.kit import Bench, call_by, intervention, place_at
 from tests.support.market.offers import offered
 from tests.support.market.scheduling import reserved, scheduling
 
 REASON = "the restaurant has closed"
 OLU = {"operator_id": "olu", "reason": REASON}
-CANCEL = commands.CancelJobByOperator(**OLU, job_id="job")
-MOVE = commands.ChangeStop(
-    **OLU, job_id="job", stop=job_pb2.STOP_KIND_DROPOFF, place=place_at((40.77, -73.96)), accept_late=True
+CANCEL = intervention("cancel_job", "job", **OLU)
+MOVE = intervention(
+    "change_stop",
+    "job",
+    change={"stop": job_pb2.STOP_KIND_DROPOFF, "place": place_at((40.77, -73.96)), "accept_late": True},
+    **OLU,
 )
-TO_ED = commands.Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+TO_ED = Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
 
 
 def cancel(bench: Bench, job_id: str = "job", **more: object) -> list:
-    return bench.do(commands.CancelJobByOperator(operator_id="olu", reason=REASON, job_id=job_id, **more))
+    return bench.do(intervention("cancel_job", job_id, operator_id="olu", reason=REASON, **more))
 
 
 def test_an_operator_cancels_a_job_that_waits() -> None:
@@ -90,19 +94,19 @@ def informed(events: list) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    "command", [CANCEL, MOVE, commands.UnassignJob(**OLU, job_id="job")], ids=lambda command: type(command).__name__
+    "command", [CANCEL, MOVE, intervention("unassign_job", "job", **OLU)], ids=lambda command: type(command).__name__
 )
-def test_each_courier_of_a_wave_who_loses_the_offer_sees_the_decision(command: commands.Command) -> None:
+def test_each_courier_of_a_wave_who_loses_the_offer_sees_the_decision(command: Command) -> None:
     assert informed(offered().do(command)) == ["ann", "bo", "cy", "di"]
 
 
 def test_couriers_who_lose_an_offer_to_the_operators_choice_see_the_decision() -> None:
-    events = offered().do(commands.AssignJob(**OLU, job_id="job", assignment=TO_ED))
+    events = offered().do(intervention("assign_job", "job", assignment=TO_ED, **OLU))
     assert informed(events) == ["ann", "bo", "cy", "di", "ed"]
 
 
 @pytest.mark.parametrize("command", [CANCEL, MOVE], ids=lambda command: type(command).__name__)
-def test_a_courier_who_has_reserved_the_job_sees_the_decision(command: commands.Command) -> None:
+def test_a_courier_who_has_reserved_the_job_sees_the_decision(command: Command) -> None:
     bench = Bench(scheduling())
     bench.online()
     reserved(bench)
@@ -113,14 +117,14 @@ def test_spaces_are_no_reason() -> None:
     bench = Bench()
     bench.place()
     with pytest.raises(InvalidField, match="reason: is required"):
-        bench.do(commands.CancelJobByOperator(operator_id="olu", reason=" \n", job_id="job"))
+        bench.do(intervention("cancel_job", "job", operator_id="olu", reason=" \n"))
 
 
 def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -> None:
     bench = Bench()
     bench.assign()
     bench.online("ed")
-    events = bench.do(commands.ReassignJob(**OLU, job_id="job", assignment=TO_ED))
+    events = bench.do(intervention("reassign_job", "job", assignment=TO_ED, **OLU))
     history = " ".join(sentence_of(event, event.WhichOneof("body"), Narrator(bench.market)) for event in events)
     assert "courier bo was released from the job" in history
     assert "It concerns courier ed. The courier agreed: “on the phone”." in history
@@ -133,17 +137,17 @@ def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -
 @pytest.mark.parametrize(
     "command",
     [
-        commands.SendNotice(**OLU, courier_id="bo-erased", notice="Call us."),
-        commands.EndShift(**OLU, courier_id="bo-erased"),
-        commands.AdmitCourier(**OLU, courier_id="bo-erased", documents=()),
-        commands.AdjustPay(**OLU, courier_id="bo-erased", minor_units=100),
+        intervention("send_notice", "bo-erased", notice="Call us.", **OLU),
+        intervention("end_shift", "bo-erased", **OLU),
+        Command(AdmitCourierRequest(courier_id="bo-erased", documents=(), **OLU)),
+        intervention("adjust_pay", "bo-erased", adjustment={"minor_units": 100}, **OLU),
     ],
     ids=lambda command: type(command).__name__,
 )
-def test_an_intervention_does_not_name_its_courier_after_an_erasure(command: commands.Command) -> None:
+def test_an_intervention_does_not_name_its_courier_after_an_erasure(command: Command) -> None:
     bench = Bench()
     bench.online("bo-erased")
-    bench.do(replace(command, request=call_by("olu", "first", role="operator")))
+    bench.do(replace(command, identity=call_by("olu", "first", role="operator")))
     erased = Erased("bo-erased", "erased-0123456789abcdef", frozenset())
     rows = {event.sequence: event.SerializeToString() for event in bench.log}
     found = redact(list(rows.items()), erased)
@@ -155,5 +159,5 @@ def test_an_intervention_does_not_name_its_courier_after_an_erasure(command: com
 
 def test_an_admitted_courier_gets_a_notice_before_the_first_shift() -> None:
     bench = Bench()
-    bench.do(commands.AdmitCourier(**OLU, courier_id="bo", documents=()))
-    assert informed(bench.do(commands.SendNotice(**OLU, courier_id="bo", notice="Welcome."))) == ["bo"]
+    bench.do(Command(AdmitCourierRequest(courier_id="bo", documents=(), **OLU)))
+    assert informed(bench.do(intervention("send_notice", "bo", notice="Welcome.", **OLU))) == ["bo"]

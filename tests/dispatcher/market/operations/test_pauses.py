@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2
+from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
+from gig.v1.operations_service_pb2 import PauseIntakeRequest, ResumeIntakeRequest
+from gig.v1.oversight_service_pb2 import SetZonesRequest
 from tests.support.kit import HERE, Bench, place_at, spec
 from tests.support.zones import collection, square
 
@@ -17,7 +20,7 @@ HOUR_S = 3600
 
 
 def pause(bench: Bench, seconds: int = HOUR_S, zone: str = "harbour") -> None:
-    bench.do(commands.PauseIntake(**OLU, zone=zone, until_us=bench.now + seconds * SECOND))
+    bench.do(Command(PauseIntakeRequest(zone=zone, until_time=timestamp(bench.now + seconds * SECOND), **OLU)))
 
 
 @pytest.fixture
@@ -27,12 +30,12 @@ def bench() -> Bench:
 
 
 def test_new_jobs_with_a_pickup_in_the_zone_are_refused_with_the_reason(bench: Bench) -> None:
-    bench.do(commands.QuoteJob(job_id="quoted", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quoted"))
     pause(bench)
     for command in (
-        commands.PlaceJob(job_id="placed", client_id="ann", spec=spec()),
-        commands.QuoteJob(job_id="priced", client_id="ann", spec=spec()),
-        commands.AcceptQuote(quote_id="quoted", client_id="ann"),
+        Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="placed"),
+        Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="priced"),
+        Command(PlaceJobRequest(quote_id="quoted", client_id="ann")),
     ):
         with pytest.raises(WrongState, match="the harbour is flooded") as refused:
             bench.do(command)
@@ -45,10 +48,10 @@ def test_a_pause_ends_by_itself_or_by_a_call(bench: Bench) -> None:
     bench.wait(HOUR_S)
     bench.place("later")
     pause(bench)
-    bench.do(commands.ResumeIntake(**OLU, zone="harbour"))
+    bench.do(Command(ResumeIntakeRequest(zone="harbour", **OLU)))
     bench.place("resumed")
     with pytest.raises(WrongState, match="is not paused"):
-        bench.do(commands.ResumeIntake(**OLU, zone="harbour"))
+        bench.do(Command(ResumeIntakeRequest(zone="harbour", **OLU)))
 
 
 def test_a_pickup_after_the_pause_can_be_booked(bench: Bench) -> None:
@@ -62,7 +65,7 @@ def test_a_pause_survives_a_restart_and_ends_with_its_zone(bench: Bench) -> None
     here = place_at(HERE).position
     restored = Market.restore(bench.market.snapshot())
     assert queries.find_pause(restored, here, bench.now) == queries.find_pause(bench.market, here, bench.now)
-    bench.do(commands.SetZones(geojson="", operator_id="olu"))
+    bench.do(Command(SetZonesRequest(geojson="", operator_id="olu")))
     assert queries.pauses(bench.market, bench.now) == []
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
@@ -12,19 +13,21 @@ from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
-from tests.support.kit import Bench
+from gig.v1.pay_service_pb2 import AddTipRequest
+from tests.support.kit import Bench, intervention
 
 OLU = {"operator_id": "olu", "reason": "the app was down"}
 DAY_S = 86_400
 
 
 def adjust(bench: Bench, amount: int, **more: object) -> events_pb2.OperatorActed:
-    command = commands.AdjustPay(**OLU, courier_id="bo", minor_units=amount, **more)
+    past = more.pop("past", None)
+    command = intervention("adjust_pay", "bo", adjustment={"minor_units": amount, **more}, past=past, **OLU)
     return bench.do(command)[0].operator_acted
 
 
 def refund(bench: Bench, amount: int = 0, **more: object) -> None:
-    bench.do(commands.Refund(**OLU, job_id="job", minor_units=amount, **more))
+    bench.do(intervention("refund", "job", refund_minor_units=amount, **OLU, **more))
 
 
 @pytest.fixture
@@ -67,13 +70,13 @@ def test_after_30_days_an_adjustment_can_no_longer_be_taken_back(served: Bench) 
 
 def test_pay_is_not_adjusted_for_the_job_of_another_courier(served: Bench) -> None:
     served.online("eve")
-    command = commands.AdjustPay(**OLU, courier_id="eve", minor_units=100, job_id="job")
+    command = intervention("adjust_pay", "eve", adjustment={"minor_units": 100, "job_id": "job"}, **OLU)
     with pytest.raises(WrongState, match="belongs to another courier"):
         served.do(command)
 
 
 def test_a_client_gets_back_at_most_what_they_paid_and_the_courier_keeps_the_pay(served: Bench) -> None:
-    served.do(commands.AddTip(client_id="ann", job_id="job", minor_units=200))
+    served.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=200)))
     paid, pay = served.job().money.fare_minor_units + 200, served.job().money.pay_minor_units
     refund(served, 150)
     with pytest.raises(InvalidField, match=f"at most {paid - 150} "):

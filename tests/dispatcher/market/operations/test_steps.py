@@ -6,16 +6,18 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.redaction import Erased
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
-from tests.support.kit import HERE, THERE, Bench, stop
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from tests.support.kit import HERE, THERE, Bench, intervention, stop
 from tests.support.market.operations import AGREED, BY, assign
 from tests.support.phones import PhoneBench, between
 
@@ -42,7 +44,10 @@ def accepted(*, proofs: bool = False, **more: object) -> PhoneBench:
 
 def record(bench: Bench, step: str = "COMPLETED", number: int = 0, **more: object) -> list:
     chosen = courier_pb.ProgressStep.Value(f"PROGRESS_STEP_{step}")
-    return bench.do(commands.CompleteJob(**BY, job_id="job", step=chosen, stop=number, **more))
+    past = more.pop("past", None)
+    return bench.do(
+        intervention("complete_job", "job", completion={"step": chosen, "stop": number, **more}, past=past, **BY)
+    )
 
 
 def report(bench: PhoneBench, steps: slice) -> None:
@@ -63,7 +68,7 @@ def test_steps_with_their_times_cost_and_pay_the_same_as_the_reports_of_the_cour
     began_us, before = bench.now, bench.market.snapshot()
     bench.wait(3000)
     for place, (step, number) in enumerate(STEPS, 1):
-        record(bench, step, number, occurred_us=began_us + place * 420 * SECOND)
+        record(bench, step, number, occurred_time=timestamp(began_us + place * 420 * SECOND))
     assert bench.job().end_time == by_courier.job().end_time
     assert money(bench) == money(by_courier)
     assert (bench.held(), bench.reviews()) == (0, [])
@@ -105,7 +110,7 @@ def test_an_operator_records_other_ends_and_a_closing_shift_ends_with_them(befor
     bench = accepted()
     record(bench, before)
     if before == "PICKED_UP":
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(900)
     record(bench, step)
     assert (bench.state(), bench.job().ended_by, bench.held()) == (state, job_pb2.ACTOR_OPERATOR, 0)
@@ -115,7 +120,11 @@ def test_an_operator_records_other_ends_and_a_closing_shift_ends_with_them(befor
 
 @pytest.mark.parametrize(
     ("more", "text"),
-    [({"occurred_us": 1}, "previous step"), ({"occurred_us": 2**51}, "at most"), ({"number": 2}, "has 1 stop")],
+    [
+        ({"occurred_time": timestamp(1)}, "previous step"),
+        ({"occurred_time": timestamp(2**51)}, "at most"),
+        ({"number": 2}, "has 1 stop"),
+    ],
 )
 def test_a_step_at_an_impossible_time_or_stop_is_refused(more, text) -> None:
     with pytest.raises(InvalidField, match=text):
@@ -150,9 +159,9 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
         bench.place(kind=types_pb2.JOB_KIND_DELIVERY, stops=stops, collect_minor_units=70, pays_cash=pays_cash)
         assign(bench, mode=AGREED)
         bench.progress("PICKED_UP")
-    lost.do(commands.RecordLostContact(courier_id="bo", last_heard_us=lost.now))
+    lost.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=lost.now)))
     lost.wait(3 * 3600)
-    lost.do(commands.EndLostJobs(courier_id="bo"))
+    lost.do(Command(commands.EndLostJobs(courier_id="bo")))
     with pytest.raises(WrongState, match="complete the whole job"):
         record(lost, number=1)
     if is_past:
@@ -176,7 +185,7 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
 
 def test_a_job_does_not_return_to_a_courier_who_has_been_erased() -> None:
     bench = accepted()
-    bench.do(commands.GoOffline(courier_id="bo", fault=job_pb2.FAULT_NOBODY))
+    bench.do(Command(commands.EndSilentShift(courier_id="bo")))
     bench.market.rename_person(Erased("bo", "erased-0123456789abcdef", frozenset()), Touched())
     with pytest.raises(WrongState, match="has no courier"):
         record(bench)

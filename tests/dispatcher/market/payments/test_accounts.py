@@ -9,6 +9,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command, Identity
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.events import WITH_POSTINGS
 from dispatcher.core.messages import copied
@@ -20,7 +21,12 @@ from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
-from tests.support.kit import THERE, Bench, call_by, place_at, stop
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, QuoteChangeRequest
+from gig.v1.operations_service_pb2 import SettleAccountRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from tests.support.kit import THERE, Bench, call_by, intervention, place_at, stop
 from tests.support.phones import PhoneBench
 
 OLU = {"operator_id": "olu", "reason": "end of the month"}
@@ -43,8 +49,11 @@ def balances(bench: Bench) -> dict[str, int]:
     return {person_id: account.balance.minor_units for person_id, account in accounts.items()}
 
 
-def settle(bench: Bench, person_id: str, minor_units: int = 0, **more: object) -> None:
-    bench.do(commands.SettleAccount(**OLU, person_id=person_id, minor_units=minor_units, **{"reference": "T-1"} | more))
+def settle(
+    bench: Bench, person_id: str, minor_units: int = 0, identity: Identity | None = None, **more: object
+) -> None:
+    request = SettleAccountRequest(person_id=person_id, minor_units=minor_units, **OLU, **{"reference": "T-1"} | more)
+    bench.do(Command(request, identity=identity))
 
 
 def served(*, on_account: bool = True, preset: str = "plain") -> Bench:
@@ -64,25 +73,30 @@ def cancel_late(bench: Bench) -> None:
     accept_another(bench)
     bench.progress("ARRIVED", "next")
     bench.wait(400)
-    bench.do(commands.CancelJob(job_id="next", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="next", client_id="ann")))
 
 
 def pay_toll(bench: Bench) -> None:
     accept_another(bench)
     bench.progress("PICKED_UP", "next")
-    bench.do(commands.AddExpense(courier_id="bo", job_id="next", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+    bench.do(
+        Command(AddExpenseRequest(courier_id="bo", job_id="next", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+    )
 
 
 def end_pay_period(bench: Bench) -> None:
     bench.serve("slow", trip_s=3000)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(15 * 86_400)
 
 
 PAYMENTS: dict[str, tuple[str, Callable[[Bench], object]]] = {
-    "tip": ("plain", lambda bench: bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=300))),
-    "refund": ("plain", lambda bench: bench.do(commands.Refund(**OLU, job_id="job", minor_units=200))),
-    "adjustment": ("plain", lambda bench: bench.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))),
+    "tip": ("plain", lambda bench: bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300)))),
+    "refund": ("plain", lambda bench: bench.do(intervention("refund", "job", refund_minor_units=200, **OLU))),
+    "adjustment": (
+        "plain",
+        lambda bench: bench.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU)),
+    ),
     "fee": ("plain", cancel_late),
     "expense": ("plain", pay_toll),
     "top-up": ("prop22", end_pay_period),
@@ -109,7 +123,7 @@ def test_every_amount_changes_the_balances_on_account_and_none_otherwise(name: s
 def test_a_new_policy_affects_neither_earlier_amounts_nor_placed_jobs(first: bool) -> None:
     bench = served(on_account=first)
     accept_another(bench)
-    bench.do(commands.SetPolicy(policy=rules(on_account=not first), operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=rules(on_account=not first), operator_id="olu")))
     for step in ("PICKED_UP", "COMPLETED"):
         bench.progress(step, "next")
     bench.serve("last")
@@ -123,7 +137,7 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     bench = served()
     owed, shift = abs(balances(bench)[person_id]), bench.market.courier_view("bo").shift
     for _ in range(2):
-        settle(bench, person_id, 100, release=release, request=call_by("olu", "part", 1))
+        settle(bench, person_id, 100, release=release, identity=call_by("olu", "part", 1))
     assert abs(balances(bench)[person_id]) == owed - 100
     (key,) = decisions_of(bench.log[-1])
     sentence = explain(bench.log[-1], key.decision_id, person_id, queries.policy(bench.market)).sentence
@@ -171,8 +185,10 @@ def legs_of(bench: Bench, person_id: str) -> int:
 ENDS: dict[str, Callable[[Bench], object]] = {
     "completed": lambda bench: bench.progress("COMPLETED"),
     "arrived and completed": lambda bench: [bench.progress(step) for step in ("ARRIVED_AT_DROPOFF", "COMPLETED")],
-    "completed by an operator": lambda bench: bench.do(commands.CompleteJob(**OLU, job_id="job", step=COMPLETED)),
-    "cancelled": lambda bench: bench.do(commands.CancelJobByOperator(**OLU, job_id="job")),
+    "completed by an operator": lambda bench: bench.do(
+        intervention("complete_job", "job", completion={"step": COMPLETED}, **OLU)
+    ),
+    "cancelled": lambda bench: bench.do(intervention("cancel_job", "job", **OLU)),
 }
 
 
@@ -184,7 +200,7 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
 ) -> None:
     between = stop((40.755, -73.975), collect_minor_units=1000)
     bench = picked_up(on_account=on_account, pays_cash=pays_cash, collect_minor_units=2500, stops=[between])
-    bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+    bench.do(Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250)))
     if at_stop:
         bench.progress(at_stop, stop=1)
     ENDS[end](bench)
@@ -203,7 +219,7 @@ def test_a_review_holds_the_expenses_of_a_cash_job_but_not_the_cash() -> None:
     bench.online()
     bench.accept(pays_cash=True)
     bench.progress("PICKED_UP")
-    bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+    bench.do(Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250)))
     bench.progress("COMPLETED")  # without moving
     job = bench.job()
     assert job.money.held_minor_units >= 250
@@ -219,11 +235,11 @@ def test_tips_and_refunds_of_a_cash_job_stay_open_also_when_the_job_has_left_the
     assert balances(bench) == {"bo": legs_of(bench, "bo") - job.fare.total.minor_units}
     (offered,) = next(event for event in bench.log if event.HasField("offer_made")).offer_made.offer.jobs
     assert [one.amount for one in offered.cash] == [job.fare.total]
-    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=300))
+    bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
     bench.wait(30 * 86_400)
-    bench.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))
+    bench.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
     assert queries.find_job(bench.market, "job") is None
-    bench.do(commands.Refund(**OLU, job_id="job", minor_units=500, past=commands.PastJob(job=job)))
+    bench.do(intervention("refund", "job", refund_minor_units=500, past=commands.PastJob(job=job), **OLU))
     assert balances(bench)["ann"] == 500 - 300
 
 
@@ -247,14 +263,14 @@ def test_a_change_cannot_add_more_cash_than_the_policy_allows() -> None:
     bench = picked_up()
     stops = (stop((40.755, -73.975), collect_minor_units=100_001),)
     with pytest.raises(InvalidField, match="collects at most"):
-        bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=stops, dropoff=None))
+        bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": stops})))
 
 
 @pytest.mark.parametrize(("sent", "due"), [(0, 2500), (1800, 1800)])
 def test_a_change_keeps_the_cash_on_delivery_unless_it_sets_another_amount(sent: int, due: int) -> None:
     bench = picked_up(collect_minor_units=2500)
     dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)), collect_minor_units=sent)
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff)))
     assert bench.job().change.spec.collect_minor_units == due
 
 
@@ -300,9 +316,9 @@ def test_held_money_keeps_the_accounts_of_both_sides_open_for_an_erasure(wait_s:
     bench.online()
     bench.accept()
     bench.progress("PICKED_UP")
-    bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=900))
+    bench.do(Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=900)))
     bench.progress("COMPLETED")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(wait_s)
     for person_id in ("ann", "bo"):
         settle(bench, person_id)

@@ -5,19 +5,21 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from gig.v1 import job_pb2, job_service_pb2
+from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, QuoteChangeRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide
-from tests.support.kit import THERE
+from tests.support.kit import THERE, intervention
 from tests.support.market.scheduling import HOUR, MINUTE, confirm, reserved, scheduling, until_pickup
 from tests.support.phones import PhoneBench
 
 # --- Reserved jobs
 
-BY_CLIENT = commands.CancelJob(client_id="ann", job_id="job", reason="")
-BY_OPERATOR = commands.CancelJobByOperator(operator_id="olga", job_id="job", reason="storm")
+BY_CLIENT = Command(CancelJobRequest(client_id="ann", job_id="job", reason=""))
+BY_OPERATOR = intervention("cancel_job", "job", operator_id="olga", reason="storm")
 GENEROUS = """
 [[cancellations]]
 state = "JOB_STATE_SCHEDULED"
@@ -53,7 +55,7 @@ def reserved_until(left_s: int, more: str = "") -> PhoneBench:
     ],
 )
 def test_a_late_cancellation_compensates_the_courier_and_only_a_human_adds_the_platforms_money(
-    left_s: int, more: str, command: commands.Command, paid: int, charged: int, held: int
+    left_s: int, more: str, command: Command, paid: int, charged: int, held: int
 ) -> None:
     bench = reserved_until(left_s, more)
     bench.do(command)
@@ -67,7 +69,7 @@ def test_a_late_cancellation_compensates_the_courier_and_only_a_human_adds_the_p
 def test_a_change_that_ends_a_reservation_late_shows_and_costs_the_same_fee(left_s: int, fee: int) -> None:
     bench = reserved_until(left_s)
     change = quote_postponement(bench)
-    bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+    bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
     assert (change.cancellation_fee_minor_units, *bench.balances()) == (fee, fee, fee)
     assert bench.job().money.fare_minor_units == fee  # so an operator can refund it
     bench.check_replays()
@@ -78,12 +80,12 @@ def test_a_change_that_was_quoted_as_free_is_never_charged_a_fee() -> None:
     change = quote_postponement(bench)
     bench.wait(2 * MINUTE)
     with pytest.raises(WrongState, match="ask for a new price"):
-        bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+        bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
 
 
 def quote_postponement(bench: PhoneBench) -> job_pb2.JobChange:
     pickup = job_service_pb2.Pickup(after=timestamp(bench.now + 24 * HOUR * SECOND))
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=None, pickup=pickup))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
     return bench.job().change
 
 
@@ -102,7 +104,9 @@ def ended(step: str, *, drives: bool = True) -> PhoneBench:
 
 def toll(bench: PhoneBench, amount: int, courier_id: str = "bo") -> None:
     bench.do(
-        commands.AddExpense(courier_id=courier_id, job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=amount)
+        Command(
+            AddExpenseRequest(courier_id=courier_id, job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=amount)
+        )
     )
 
 

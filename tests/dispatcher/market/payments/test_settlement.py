@@ -11,15 +11,17 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import Market
 from dispatcher.market.state.changes import ASKED
 from gig.v1 import job_pb2, types_pb2
-from gig.v1.courier_service_pb2 import ChangeAnswer
-from gig.v1.job_service_pb2 import Dropoff
+from gig.v1.courier_service_pb2 import AnswerChangeRequest, ChangeAnswer, GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of
-from tests.support.kit import HERE, THERE, LatLng, north, place_at, stop
+from tests.support.kit import HERE, THERE, LatLng, intervention, north, place_at, stop
 from tests.support.phones import PhoneBench, between
 
 # 5.6 km and 1.1 km from HERE.
@@ -41,14 +43,16 @@ def picked_up(preset: str = "plain", at: LatLng = HERE, toll: int = 0, **more: o
     bench = accepted(preset, at, **more)
     bench.progress("PICKED_UP")
     if toll:
-        bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=toll))
+        bench.do(
+            Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=toll))
+        )
     return bench
 
 
 def lose_contact(bench: PhoneBench) -> None:
-    bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now))
+    bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now)))
     bench.wait(3 * 3600)
-    bench.do(commands.EndLostJobs(courier_id="bo"))
+    bench.do(Command(commands.EndLostJobs(courier_id="bo")))
 
 
 # --- Failed jobs
@@ -117,11 +121,11 @@ def test_a_short_dash_does_not_count_as_the_whole_trip() -> None:
 
 def test_a_drop_off_that_moves_to_a_waiting_courier_is_no_trip() -> None:
     bench = picked_up(at=THERE, dropoff=HERE)
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=Dropoff(place=place_at(THERE))))
-    bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=bench.job().change.change_id))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=Dropoff(place=place_at(THERE)))))
+    bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=bench.job().change.change_id)))
     if bench.job().change.state == ASKED:
         answer = ChangeAnswer(job_id="job", change_id=bench.job().change.change_id, answer="ANSWER_ACCEPT")
-        bench.do(commands.AnswerChange(courier_id="bo", answer=answer))
+        bench.do(Command(AnswerChangeRequest(courier_id="bo", answer=answer)))
     assert bench.job().spec.dropoff == place_at(THERE)
     bench.stay(600)
     bench.progress("FAILED")
@@ -195,7 +199,7 @@ def test_lost_contact_pays_the_distance_driven(share: float) -> None:
 
 def test_a_job_that_an_operator_ends_is_paid_in_full_without_its_expenses() -> None:
     bench = picked_up(toll=500)
-    bench.do(commands.CancelJobByOperator(operator_id="olu", reason="flat tyre", job_id="job"))
+    bench.do(intervention("cancel_job", "job", operator_id="olu", reason="flat tyre"))
     assert (bench.balances(), bench.held()) == ((bench.job().pay.total.minor_units, 0), 500)
 
 
@@ -277,7 +281,7 @@ def test_an_arrival_costs_a_fee_only_if_it_is_true(at: LatLng | None, fee: int, 
     else:
         bench.stay(400)
     if client_cancels:
-        bench.do(commands.CancelJob(client_id="ann", job_id="job"))
+        bench.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
     else:
         bench.progress("NO_SHOW")
     assert (bench.balances(), bench.held()) == ((fee, fee), 500 - fee)
@@ -291,7 +295,7 @@ def test_a_long_wait_before_a_cancellation_is_paid_to_a_courier_who_stays(is_no_
     bench.progress("ARRIVED")
     bench.drive(HERE if stays else NEAR, 120)
     bench.stay(1800)
-    bench.progress("NO_SHOW") if is_no_show else bench.do(commands.CancelJob(client_id="ann", job_id="job"))
+    bench.progress("NO_SHOW") if is_no_show else bench.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
     fee = 0 if is_no_show and not stays else 500
     assert bench.balances() == (30 * 35 if stays else fee, fee)
     assert bench.balances()[0] + bench.held() == 30 * 35
@@ -301,7 +305,7 @@ def test_a_long_wait_before_a_cancellation_is_paid_to_a_courier_who_stays(is_no_
 def test_the_platform_compensates_a_late_courier_who_has_set_out(share: float, paid: int) -> None:
     bench = accepted(at=NEAR)
     bench.drive(between(NEAR, HERE, share), 900)
-    bench.do(commands.CancelJob(client_id="ann", job_id="job"))
+    bench.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
     assert (bench.balances(), bench.held()) == ((paid, 0), 300 - paid)
 
 
@@ -327,7 +331,7 @@ def test_the_hourly_floor_outside_the_service_area_is_held(zones: str, away: Lat
     bench.stay(hours * 1800)
     bench.move(HERE)
     bench.stay(3600)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert (bench.balances()[0], bench.held()) == (pytest.approx((1 + hours) * 1650 - held, abs=1), held)
 
 
@@ -335,7 +339,7 @@ def test_the_hourly_floor_of_a_vehicle_without_capacity_is_held() -> None:
     bench = PhoneBench(policy.load("city"))
     bench.online(capacity=types_pb2.Load(weight_grams=1))
     bench.stay(3600)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert (bench.balances()[0], bench.held()) == (0, 1650)
     decide(bench, bench.reviews()[0].review_id, outcome=OVERTURNED)
     assert (bench.balances()[0], bench.held()) == (1650, 0)
@@ -347,7 +351,7 @@ def test_a_floor_does_not_pay_held_pay_again(preset: str) -> None:
     bench.stay(600)
     bench.progress("FAILED")
     pay = bench.job().pay.total.minor_units
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(15 * 86_400)
     assert (bench.balances()[0], bench.held()) == (0, pay)
 
@@ -420,12 +424,12 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
         "Money for job job is held, because the phone's positions do not show 1.4 km of the trip. Held pay: $5.77. "
         "A human will check it, and decide whether you get the money."
     )
-    bench.do(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre"))
+    bench.do(Command(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre")))
     assert first.statement.endswith("“overturned” releases the money, and “upheld” refuses it.\n\nflat tyre")
     assert second.job_id == "second"
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="a review of this account is open"):
-        bench.do(commands.ErasePerson(person_id="bo", pseudonym="erased-1"))
+        bench.do(Command(commands.ErasePerson(person_id="bo", pseudonym="erased-1")))
 
 
 def test_a_client_can_contest_an_expense() -> None:

@@ -8,11 +8,14 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import Market
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import types_pb2
+from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.market_host import MarketHost
@@ -32,8 +35,8 @@ async def serve_one(host: MarketHost) -> None:
     online = courier_pb.GoOnline(
         profile=courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR), position=place_at(HERE).position
     )
-    await host.served.submit(commands.GoOnline(courier_id="bo", online=online), nothing)
-    await host.served.submit(commands.PlaceJob(job_id="job", client_id="ann", spec=spec()), nothing)
+    await host.served.submit(Command(GoOnlineRequest(courier_id="bo", online=online)), nothing)
+    await host.served.submit(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), nothing)
     bench = Bench()
     bench.market, bench.now = host.market, host.clock.now()
     bench.take = host.served.apply_and_append  # type: ignore[method-assign]
@@ -81,7 +84,7 @@ def test_every_repeated_tip_finds_its_first_event(calls: list[tuple[int, bool]])
     first: dict[int, int] = {}
     for number, restart in calls:
         request = call_by("ann", str(number), method="PayService/AddTip")
-        command = commands.AddTip(request=request, client_id="ann", job_id="job", minor_units=AMOUNTS[number])
+        command = Command(AddTipRequest(client_id="ann", job_id="job", minor_units=AMOUNTS[number]), identity=request)
         bench.do(command)
         if restart:
             bench.market = Market.restore(bench.market.snapshot())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NoCaller
 from dispatcher.market import Market, queries
 from dispatcher.market.people.apply import MAX_SIGNED_OUT
@@ -24,7 +25,7 @@ def refuses(bench: Bench, device_id: str, signed_in_us: int, *, is_stated: bool 
 @pytest.mark.parametrize("erases", [True, False])
 def test_the_sign_out_of_a_person_ends_every_sign_in_up_to_its_moment(is_stated: bool, erases: bool) -> None:
     bench = Bench()
-    bench.do(commands.SignOut(operator_id="olu", person_id="eve", wall_us=NOW))
+    bench.do(Command(commands.SignOut(operator_id="olu", person_id="eve", wall_us=NOW)))
     bench = erased(bench, "eve") if erases else bench
     assert [refuses(bench, "phone", NOW + late, is_stated=is_stated) for late in (-1, 0, 1)] == [True, True, False]
 
@@ -33,7 +34,7 @@ def test_the_sign_out_of_a_person_ends_every_sign_in_up_to_its_moment(is_stated:
 def test_a_signed_out_device_works_again_after_a_new_sign_in_but_not_after_a_renewal(erases: bool) -> None:
     bench = Bench()
     for now in (NOW, NOW + 10):
-        bench.do(commands.SignOut(operator_id="olu", person_id="eve", device_id="phone", wall_us=now))
+        bench.do(Command(commands.SignOut(operator_id="olu", person_id="eve", device_id="phone", wall_us=now)))
         bench = erased(bench, "eve") if erases else bench
         assert refuses(bench, "phone", now)
         assert refuses(bench, "phone", now + 1, is_stated=False)
@@ -43,14 +44,18 @@ def test_a_signed_out_device_works_again_after_a_new_sign_in_but_not_after_a_ren
 
 def test_a_sign_out_ends_a_known_device_whose_issuer_has_a_fast_clock() -> None:
     bench = Bench()
-    bench.do(commands.SignOut(operator_id="olu", person_id="eve", wall_us=NOW, ahead_ids=("phone",), ahead_us=NOW + 9))
+    bench.do(
+        Command(
+            commands.SignOut(operator_id="olu", person_id="eve", wall_us=NOW, ahead_ids=("phone",), ahead_us=NOW + 9)
+        )
+    )
     assert [refuses(bench, "phone", NOW + late) for late in (9, 10)] == [True, False]
 
 
 def test_no_token_works_again_after_many_later_sign_outs() -> None:
     bench = Bench()
     for number in range(MAX_SIGNED_OUT + 1):
-        bench.do(commands.SignOut(person_id="eve", device_id=f"tab{number}", wall_us=NOW + number))
+        bench.do(Command(commands.SignOut(person_id="eve", device_id=f"tab{number}", wall_us=NOW + number)))
     assert refuses(bench, "tab0", NOW)
 
 
@@ -58,11 +63,11 @@ def test_an_invited_device_outlives_a_snapshot_and_ends_with_an_erasure() -> Non
     bench = Bench()
     device_id = bench.market.derived_id("phone")
     invitation = {"person_id": "eve", "roles": ("courier",), "token_hash": b"code", "expire_us": NOW + 9}
-    bench.do(commands.InvitePerson(operator_id="olu", device_id=device_id, wall_us=NOW, **invitation))
+    bench.do(Command(commands.InvitePerson(operator_id="olu", device_id=device_id, wall_us=NOW, **invitation)))
 
     def use(next_hash: bytes, wall_us: int) -> None:
         code = {"device_id": device_id, "token_hash": b"code", "is_code": True}
-        bench.do(commands.RenewToken(next_hash=next_hash, wall_us=wall_us, **code))
+        bench.do(Command(commands.RenewToken(next_hash=next_hash, wall_us=wall_us, **code)))
 
     with pytest.raises(NoCaller, match="expired"):
         use(b"late", NOW + 9)

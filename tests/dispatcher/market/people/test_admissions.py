@@ -5,13 +5,16 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from tests.support.kit import START, Bench
 
 OLU = {"operator_id": "olu", "reason": "saw the originals"}
@@ -30,7 +33,7 @@ def strict() -> Bench:
 def admit(bench: Bench, days: int = 100, kind: str = "driving_licence") -> None:
     expires = timestamp(bench.now + days * DAY_S * SECOND)
     document = courier_pb.CourierDocument(kind=kind, reference="D-1", expire_time=expires)
-    bench.do(commands.AdmitCourier(**OLU, courier_id="bo", documents=(document,)))
+    bench.do(Command(AdmitCourierRequest(courier_id="bo", documents=(document,), **OLU)))
 
 
 def test_a_courier_goes_online_only_after_an_admission(strict: Bench) -> None:
@@ -60,7 +63,7 @@ def test_an_expired_document_ends_no_shift_but_prevents_the_next_one(strict: Ben
     strict.online()
     strict.wait(DAY_S + 1)
     assert strict.courier_state() == "FREE"
-    strict.do(commands.GoOffline(courier_id="bo"))
+    strict.do(Command(GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="“driving licence” expired at"):
         strict.online()
 
@@ -79,20 +82,22 @@ def test_a_courier_gets_one_notice_14_days_before_a_document_expires(strict: Ben
 
 def test_an_operator_cannot_suspend_an_admission_alone(strict: Bench) -> None:
     with pytest.raises(NotFound, match="call OpenReview"):
-        strict.do(commands.SuspendAdmission(**OLU, courier_id="bo"))
+        strict.do(Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
     admit(strict)
-    strict.do(commands.SuspendAdmission(**OLU, courier_id="bo"))
+    strict.do(Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
     strict.online()
     (review,) = queries.reviews(strict.market).values()
     assert (review.subject_id, review.statement) == ("bo", OLU["reason"])
-    strict.do(commands.ClaimReview(reviewer_id="ria", review_id=review.review_id))
+    strict.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
     strict.do(
-        commands.DecideReview(
-            reviewer_id="ria",
-            review_id=review.review_id,
-            outcome=pb.REVIEW_OUTCOME_UPHELD,
-            reason="the licence is false",
-            level=policy_pb.STANDING_LEVEL_RESTRICTED,
+        Command(
+            DecideReviewRequest(
+                reviewer_id="ria",
+                review_id=review.review_id,
+                outcome=pb.REVIEW_OUTCOME_UPHELD,
+                reason="the licence is false",
+                level=policy_pb.STANDING_LEVEL_RESTRICTED,
+            )
         )
     )
     assert strict.courier_state() == "OFFLINE"

@@ -7,6 +7,7 @@ import itertools
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import ClientLimitReached, WrongState
 from dispatcher.core.redaction import Erased, people_in
 from dispatcher.log.event_texts import content_of
@@ -17,8 +18,11 @@ from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.operations_service_pb2 import Assignment, SetClientLimitsRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
 from ratings.standing import Level
-from tests.support.kit import Bench
+from tests.support.kit import Bench, intervention
 
 _numbers = itertools.count()
 
@@ -26,7 +30,7 @@ _numbers = itertools.count()
 def erased(bench: Bench, person: str, meanwhile=lambda: None) -> Bench:
     """Erase a person, and return the market of the rewritten log. It equals the one of the renamed snapshot."""
     who = Erased(person, f"erased-{next(_numbers)}", frozenset())
-    bench.do(commands.ErasePerson(person_id=person, pseudonym=who.pseudonym))
+    bench.do(Command(commands.ErasePerson(person_id=person, pseudonym=who.pseudonym)))
     meanwhile()
     rows = {event.sequence: event.SerializeToString() for event in bench.log}
     found = redact(list(rows.items()), who)
@@ -34,7 +38,7 @@ def erased(bench: Bench, person: str, meanwhile=lambda: None) -> Bench:
     after = Bench.after([events_pb.Event.FromString(body) for body in rows.values()])
     bench.market.rename_person(who, found.touched)
     assert bench.market.snapshot() == after.market.snapshot()
-    after.do(commands.CompleteErasure(erased_id=person, pseudonym=who.pseudonym, events=len(found.sequences)))
+    after.do(Command(commands.CompleteErasure(erased_id=person, pseudonym=who.pseudonym, events=len(found.sequences))))
     assert not names(after, person)
     assert violations(after.log) == []
     return after
@@ -45,18 +49,18 @@ def names(bench: Bench, person: str) -> bool:
 
 
 def judge(bench: Bench, person: str, level: Level, reviewers: str = "ria rob") -> None:
-    bench.do(commands.OpenReview(operator_id="olu", subject_id=person, statement="a complaint"))
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id=person, statement="a complaint")))
     outcome = pb.REVIEW_OUTCOME_OVERTURNED if level is Level.GOOD else pb.REVIEW_OUTCOME_UPHELD
     for reviewer in reviewers.split():
         for review_id in list(queries.reviews(bench.market)):
-            bench.do(commands.ClaimReview(reviewer_id=reviewer, review_id=review_id))
+            bench.do(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=review_id)))
             decision = {"outcome": outcome, "level": level.value, "reason": "heard both sides"}
-            bench.do(commands.DecideReview(reviewer_id=reviewer, review_id=review_id, **decision))
+            bench.do(Command(DecideReviewRequest(reviewer_id=reviewer, review_id=review_id, **decision)))
 
 
 def block(bench: Bench, *, blocked: bool = True) -> list[events_pb.Event]:
     return bench.do(
-        commands.SetBlock(client_id="ann", courier_id="eve", blocked=blocked, operator_id="olu", reason="x")
+        Command(SetBlockRequest(client_id="ann", courier_id="eve", blocked=blocked, operator_id="olu", reason="x"))
     )
 
 
@@ -97,7 +101,7 @@ def test_a_block_outlives_the_erasure_of_either_side_until_an_operator_lifts_it(
     block(bench)
     for person in people.split():
         bench.online("eve")
-        bench.do(commands.GoOffline(courier_id="eve"))
+        bench.do(Command(GoOfflineRequest(courier_id="eve")))
         bench = erased(bench, person)
     assert block(bench) == []
     bench.online("eve")
@@ -106,9 +110,9 @@ def test_a_block_outlives_the_erasure_of_either_side_until_an_operator_lifts_it(
         bench.market = Market.restore(bench.market.snapshot())
     bench.round()
     assert bench.state() == "QUEUED"
-    assignment = commands.Assignment(courier_id="eve", mode=pb.ASSIGNMENT_MODE_OFFER)
+    assignment = Assignment(courier_id="eve", mode=pb.ASSIGNMENT_MODE_OFFER)
     with pytest.raises(WrongState, match="block"):
-        bench.do(commands.AssignJob(operator_id="olu", reason="x", job_id="job", assignment=assignment))
+        bench.do(intervention("assign_job", "job", operator_id="olu", reason="x", assignment=assignment))
     assert len(queries.blocked_with(bench.market, "ann")) == len(queries.blocked_with(bench.market, "eve")) == 1
     (lifted,) = block(bench, blocked=False)
     assert set(people.split()).isdisjoint(people_in(lifted))
@@ -124,7 +128,9 @@ def test_a_block_that_is_set_during_the_erasure_outlives_it() -> None:
 
 def limit(bench: Bench, *, reset: bool = False, **limits: int) -> None:
     own = policy_pb.ClientLimits(**limits)
-    bench.do(commands.SetClientLimits(client_id="ann", limits=own, reset=reset, operator_id="olu", reason="x"))
+    bench.do(
+        Command(SetClientLimitsRequest(client_id="ann", limits=own, operator_id="olu", reason="x", reset_limits=reset))
+    )
 
 
 def test_a_lowered_limit_outlives_erasures_until_an_operator_lifts_it() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.log.privacy.old_positions import removed, rewrite_places
@@ -10,15 +10,18 @@ from dispatcher.log.privacy.pseudonyms import Pseudonyms
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from gig.v1 import people_service_pb2 as pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.kit import HERE, Bench, place_at
 
 
 def with_profiles() -> Bench:
     bench = Bench()
     for person in ("ann", "bo"):
-        change = pb.SetProfileRequest(display_name=f"Name of {person}", phone="0199001234", place=place_at(HERE))
+        change = pb.SetProfileRequest(
+            person_id=person, display_name=f"Name of {person}", phone="0199001234", place=place_at(HERE)
+        )
         change.employment_status = pb.EMPLOYMENT_STATUS_MEMBER
-        bench.do(commands.SetProfile(person_id=person, change=change, operator_id="olu"))
+        bench.do(Command(change, caller_id="olu"))
     return bench
 
 
@@ -43,7 +46,7 @@ def test_a_status_alone_is_a_profile_and_stays_until_a_change_names_it() -> None
         ({"phone": ""}, pb.EMPLOYMENT_STATUS_EMPLOYEE),
         ({"employment_status": pb.EMPLOYMENT_STATUS_UNSPECIFIED}, pb.EMPLOYMENT_STATUS_UNSPECIFIED),
     ):
-        bench.do(commands.SetProfile(person_id="bo", change=pb.SetProfileRequest(**change), operator_id="olu"))
+        bench.do(Command(SetProfileRequest(person_id="bo", **change), caller_id="olu"))
         assert queries.profile(bench.market, "bo").employment_status == status
 
 

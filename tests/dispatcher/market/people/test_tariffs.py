@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.explain.decisions import explain
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_service_pb2, policy_pb2, types_pb2
+from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteChangeRequest, QuoteJobRequest
+from gig.v1.operations_service_pb2 import SetClientTariffRequest
 from tests.support.kit import Bench, north, place_at, spec
 
 FLAT = policy_pb2.Tariff(kind=types_pb2.JOB_KIND_RIDE, base=450, waiting_per_minute=10)
 
 
 def set_tariff(bench: Bench, *fares: policy_pb2.Tariff) -> None:
-    bench.do(commands.SetClientTariff(operator_id="olu", reason="contract", client_id="ann", fares=fares))
+    bench.do(Command(SetClientTariffRequest(operator_id="olu", reason="contract", client_id="ann", fares=fares)))
 
 
 def test_it_sets_only_the_fare_of_this_client_and_kind_and_the_decision_says_so() -> None:
@@ -35,10 +37,10 @@ def test_it_sets_only_the_fare_of_this_client_and_kind_and_the_decision_says_so(
 def test_a_quoted_job_keeps_its_tariff_for_waiting_after_a_reset_and_a_restart() -> None:
     bench = Bench()
     set_tariff(bench, FLAT)
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
     set_tariff(bench)
     bench.market = Market.restore(bench.market.snapshot())
-    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     bench.online()
     bench.round()
     bench.answer(bench.job().offer_id)
@@ -57,7 +59,7 @@ def test_a_change_is_priced_by_the_tariff_of_its_job() -> None:
     bench.place()
     set_tariff(bench)
     farther = job_service_pb2.Dropoff(place=place_at(north(9000)))
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=farther))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=farther)))
     change = bench.job().change
     assert (change.after.fare.total.minor_units, change.tariff_version) == (450, 1)
     assert change.after.pay.total.minor_units > change.before.pay.total.minor_units

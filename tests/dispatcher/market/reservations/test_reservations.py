@@ -7,7 +7,7 @@ from datetime import UTC
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotYours, PolicyError, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.explain import sentences
@@ -26,7 +26,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, job_service_pb2
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import Dropoff
+from gig.v1.courier_service_pb2 import GiveBackReservationRequest, GoOfflineRequest, GoOnlineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import HERE, THERE, Bench, place_at
 from tests.support.market.scheduling import (
     HOUR,
@@ -45,7 +47,7 @@ FAR, BEYOND = (40.95, -73.70), (40.80, -73.93)
 def begin_shift(bench: Bench, end_us: int) -> None:
     car = courier_pb.CourierProfile(vehicle_type="VEHICLE_TYPE_CAR")
     online = courier_pb.GoOnline(profile=car, position=place_at(HERE).position, shift_end=timestamp(end_us))
-    bench.do(commands.GoOnline(courier_id="bo", online=online))
+    bench.do(Command(GoOnlineRequest(courier_id="bo", online=online)))
 
 
 def kinds(events: list[events_pb.Event]) -> list[str]:
@@ -127,7 +129,7 @@ def test_giving_a_job_back_has_no_consequence_for_the_courier():
     bench.online()
     job = reserved(bench)
     account = queries.account(bench.market, "bo")
-    bench.do(commands.GiveBackReservation(courier_id="bo", job_id="job", reason="holiday"))
+    bench.do(Command(GiveBackReservationRequest(courier_id="bo", job_id="job", reason="holiday")))
     assert queries.account(bench.market, "bo") == account
     assert (bench.state(), reservation_state(bench)) == ("SCHEDULED", "OPEN")
     bench.online("cy")
@@ -141,7 +143,7 @@ def test_a_courier_who_goes_offline_after_confirming_loses_the_job():
     reserved(bench)
     until_pickup(bench, HOUR)
     confirm(bench)
-    events = bench.do(commands.GoOffline(courier_id="bo"))
+    events = bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert kinds(events) == ["reservation_ended", "courier_offline"]
     assert reservation_state(bench) == "OPEN"
 
@@ -170,7 +172,7 @@ def test_a_courier_reserves_a_job_tonight_and_does_it_in_the_shift_of_tomorrow()
     job = reserved(bench)
     assert micros(job.reservation.next_time) == micros(job.spec.pickup_after) - HOUR * SECOND
     bench.wait(HOUR)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     until_pickup(bench, HOUR)
     begin_shift(bench, bench.now + 8 * HOUR * SECOND)
     confirm(bench)
@@ -182,12 +184,12 @@ def test_a_courier_whose_shift_ends_before_the_pickup_can_confirm_with_a_longer_
     bench = Bench(scheduling())
     bench.online()
     pickup_us = micros(reserved(bench).spec.pickup_after)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     until_pickup(bench, HOUR)
     begin_shift(bench, pickup_us - SECOND)
     with pytest.raises(WrongState, match="your shift ends before the pickup"):
         confirm(bench)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     begin_shift(bench, pickup_us + HOUR * SECOND)
     confirm(bench)
     until_pickup(bench, 0)
@@ -198,7 +200,7 @@ def test_a_courier_who_is_too_far_away_loses_the_job_while_others_can_still_come
     bench = Bench(scheduling())
     bench.online()
     reserved(bench)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     until_pickup(bench, 55 * MINUTE)
     bench.online(at=(41.6, -73.0))
     confirm(bench)
@@ -243,7 +245,10 @@ def test_cancelling_a_job_ends_its_reservation():
     bench = Bench(scheduling())
     bench.online()
     reserved(bench)
-    assert kinds(bench.do(commands.CancelJob(job_id="job", client_id="ann"))) == ["reservation_ended", "job_cancelled"]
+    assert kinds(bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))) == [
+        "reservation_ended",
+        "job_cancelled",
+    ]
     assert not queries.reserved_jobs(bench.market, "bo")
 
 
@@ -251,9 +256,9 @@ def test_a_job_that_changes_can_be_reserved_again_with_its_new_terms():
     bench = Bench(scheduling())
     bench.online()
     reserved(bench)
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=Dropoff(place=place_at(BEYOND))))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=Dropoff(place=place_at(BEYOND)))))
     change_id = bench.job().change.change_id
-    events = bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change_id))
+    events = bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change_id)))
     assert kinds(events)[-2:] == ["reservation_ended", "stop_changed"]
     assert not queries.reserved_jobs(bench.market, "bo")
     bench.wait(0)
@@ -271,7 +276,7 @@ def test_only_the_courier_who_has_reserved_a_job_can_confirm_it_and_only_when_as
     with pytest.raises(WrongState, match="too early"):
         confirm(bench)
     until_pickup(bench, HOUR)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="go online before you confirm"):
         confirm(bench)
 
@@ -280,7 +285,7 @@ def test_a_courier_gives_reserved_jobs_back_before_their_data_is_erased():
     bench = Bench(scheduling())
     bench.online()
     reserved(bench)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="give it back first"):
         queries.check_erasable(bench.market, "bo")
 
@@ -377,7 +382,7 @@ def test_a_policy_with_times_that_do_not_fit_is_refused(text: str, field: str):
 
 def publish(bench: Bench, chosen: policy_pb.Policy) -> None:
     """Publish a policy, and wait until it is in force."""
-    (event,) = bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    (event,) = bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
     if event.HasField("policy_announced"):
         bench.wait((micros(event.policy_announced.effective_time) - bench.now) / SECOND)
 

@@ -6,15 +6,17 @@ from datetime import UTC
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.operations_service_pb2 import Assignment
+from gig.v1.oversight_service_pb2 import SetBlockRequest
 from services.cli.operate.finding import sentences_about
-from tests.support.kit import Bench
+from tests.support.kit import Bench, intervention
 from tests.support.market.scheduling import (
     HOUR,
     MINUTE,
@@ -25,7 +27,7 @@ from tests.support.market.scheduling import (
     until_pickup,
 )
 
-BY_OPERATOR = {"operator_id": "olu", "reason": "the courier called", "job_id": "job"}
+BY_OPERATOR = {"operator_id": "olu", "reason": "the courier called"}
 
 
 @pytest.fixture
@@ -40,8 +42,11 @@ def bench() -> Bench:
 
 def reassign(bench: Bench, mode: pb.AssignmentMode = pb.ASSIGNMENT_MODE_OFFER) -> None:
     bench.do(
-        commands.ReassignJob(
-            **BY_OPERATOR, assignment=commands.Assignment(courier_id="cy", mode=mode, evidence="by telephone")
+        intervention(
+            "reassign_job",
+            "job",
+            assignment=Assignment(courier_id="cy", mode=mode, evidence="by telephone"),
+            **BY_OPERATOR,
         )
     )
 
@@ -49,8 +54,10 @@ def reassign(bench: Bench, mode: pb.AssignmentMode = pb.ASSIGNMENT_MODE_OFFER) -
 @pytest.mark.parametrize(("client_id", "courier_id"), [("ann", "bo"), ("ann", "cy"), ("eve", "bo")])
 def test_a_block_ends_only_the_reservations_of_its_pair_at_once(bench: Bench, client_id: str, courier_id: str) -> None:
     bench.do(
-        commands.SetBlock(
-            operator_id="olu", reason="a threat", client_id=client_id, courier_id=courier_id, blocked=True
+        Command(
+            SetBlockRequest(
+                operator_id="olu", reason="a threat", client_id=client_id, courier_id=courier_id, blocked=True
+            )
         )
     )
     assert bench.job().reservation.courier_id == ("" if (client_id, courier_id) == ("ann", "bo") else "bo")
@@ -58,7 +65,7 @@ def test_a_block_ends_only_the_reservations_of_its_pair_at_once(bench: Bench, cl
 
 
 def test_an_unassigned_reservation_goes_to_another_courier(bench: Bench) -> None:
-    bench.do(commands.UnassignJob(**BY_OPERATOR))
+    bench.do(intervention("unassign_job", "job", **BY_OPERATOR))
     assert (bench.state(), queries.reserved_jobs(bench.market, "bo")) == ("SCHEDULED", [])
     bench.wait(0)
     assert bench.job().reservation.courier_id == "cy"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import queries
@@ -11,6 +12,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from ratings.standing import Level
 from tests.support.kit import Bench
 
@@ -39,8 +41,8 @@ def strict(second_opinions: int = 0, **rule: object) -> policy_pb.Policy:
 def rated(bench: Bench, stars: int, count: int, start: int = 0, tags: tuple[str, ...] = ()) -> None:
     for number in range(start, start + count):
         bench.serve(f"job-{number}", trip_s=60.0)
-        given = rating_pb.Rating(job_id=f"job-{number}", rater=1, rater_id="ann", stars=stars, tags=tags)
-        bench.do(commands.RateJob(rating=given))
+        given = rating_pb.RateJobRequest(job_id=f"job-{number}", rater=1, rater_id="ann", stars=stars, tags=tags)
+        bench.do(Command(given))
         bench.wait(0)
 
 
@@ -58,17 +60,21 @@ def under_review(**more: object) -> tuple[Bench, pb.Review]:
 def decide(
     bench: Bench, review_id: str, reviewer: str = "ria", outcome: pb.ReviewOutcome = UPHELD, **more: object
 ) -> list[events_pb.Event]:
-    bench.do(commands.ClaimReview(reviewer_id=reviewer, review_id=review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=review_id)))
     bench.wait(90)
-    command = commands.DecideReview(
-        reviewer_id=reviewer, review_id=review_id, outcome=outcome, reason=more.pop("reason", REASON), **more
+    besides = {name: more.pop(name) for name in ("past", "conflicts") if name in more}
+    command = Command(
+        DecideReviewRequest(
+            reviewer_id=reviewer, review_id=review_id, outcome=outcome, reason=more.pop("reason", REASON), **more
+        ),
+        **besides,
     )
     return bench.do(command)
 
 
 def contest(bench: Bench, decision: pb.Decision, statement: str = "the kitchen was late", **more: object) -> str:
     more.setdefault("person_id", "bo")
-    command = commands.ContestDecision(decision=decision, statement=statement, **more)
+    command = Command(commands.ContestDecision(decision=decision, statement=statement, **more))
     return bench.do(command)[0].review_opened.review.review_id
 
 

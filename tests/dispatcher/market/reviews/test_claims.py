@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, span
 from dispatcher.log.projections import Rows
 from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
 from tests.dispatcher.market.reviews.helpers import strict
 from tests.support.kit import Bench
 
@@ -18,14 +19,14 @@ from tests.support.kit import Bench
 def with_review(chosen: policy_pb.Policy | None = None) -> tuple[Bench, str]:
     bench = Bench(chosen)
     bench.online()
-    bench.do(commands.OpenReview(operator_id="olu", subject_id="bo", statement="look at this"))
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="look at this")))
     (review_id,) = queries.reviews(bench.market)
     return bench, review_id
 
 
 def decide(bench: Bench, review_id: str) -> None:
     reason = "looked at every job"
-    command = commands.DecideReview(reviewer_id="ria", review_id=review_id, outcome=2, reason=reason)
+    command = Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=2, reason=reason))
     bench.do(command)
 
 
@@ -37,7 +38,7 @@ def time_spent_s(bench: Bench) -> list[float]:
 def test_the_time_spent_begins_with_the_first_claim() -> None:
     bench, review_id = with_review()
     for _ in range(3):
-        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
         bench.wait(100)
     decide(bench, review_id)
     assert time_spent_s(bench) == [300]
@@ -45,9 +46,9 @@ def test_the_time_spent_begins_with_the_first_claim() -> None:
 
 def test_the_time_between_two_claims_does_not_count() -> None:
     bench, review_id = with_review()
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     bench.wait(span(queries.policy(bench.market).reviews.claim_limit) / SECOND)
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     bench.wait(100)
     decide(bench, review_id)
     assert time_spent_s(bench) == [100]
@@ -55,7 +56,7 @@ def test_the_time_between_two_claims_does_not_count() -> None:
 
 def test_the_table_of_reviews_keeps_the_event_that_opened_each() -> None:
     bench, review_id = with_review()
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(bench, review_id)
     rows, sequences = Rows(), {}
     for event in bench.log:
@@ -69,12 +70,12 @@ def test_the_table_of_reviews_keeps_the_event_that_opened_each() -> None:
 
 def test_an_account_has_at_most_one_review_at_a_time() -> None:
     bench, review_id = with_review(strict())
-    again = commands.OpenReview(operator_id="olu", subject_id="bo", statement="and at this")
+    again = Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="and at this"))
     with pytest.raises(WrongState, match="already open"):
         bench.do(again)
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     restricted = {"outcome": pb.REVIEW_OUTCOME_UPHELD, "level": policy_pb.STANDING_LEVEL_RESTRICTED}
-    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review_id, reason="saw it all", **restricted))
+    bench.do(Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, reason="saw it all", **restricted)))
     bench.do(again)
     with pytest.raises(WrongState, match="already open"):
         bench.do(again)

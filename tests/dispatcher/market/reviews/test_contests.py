@@ -6,9 +6,12 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, OpenReviewRequest
 from ratings.standing import Level
 from tests.dispatcher.market.reviews.helpers import (
     ENDED,
@@ -58,7 +61,7 @@ def test_another_reviewer_decides_a_contested_restriction() -> None:
     decision_id = queries.account(bench.market, "bo").decision_id
     review_id = contest(bench, decision_of(bench, decision_id), "I was never late")
     with pytest.raises(NotYours, match="own decision"):
-        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(bench, review_id, "sam", outcome=OVERTURNED)
     assert level(bench) is Level.GOOD
     bench.online()
@@ -69,7 +72,7 @@ def test_overturning_an_old_decision_keeps_later_ones() -> None:
     first = decision_of(bench, queries.account(bench.market, "bo").decision_id)
     decide(bench, review.review_id, level=WATCH)
     contested = contest(bench, decision_of(bench, queries.account(bench.market, "bo").decision_id))
-    opened = commands.OpenReview(operator_id="olu", subject_id="bo", statement="a new complaint")
+    opened = Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a new complaint"))
     again = bench.do(opened)[-1].review_opened.review.review_id
     decide(bench, again, "tia", level=ENDED)
     decide(bench, contested, "sam", outcome=OVERTURNED)
@@ -85,7 +88,7 @@ def test_the_reviewer_of_a_rating_cannot_decide_its_contest() -> None:
     revised = next(event.rating_revised.rating for event in bench.log if event.HasField("rating_revised"))
     review_id = contest(bench, decision_of(bench, revised.decision_id))
     with pytest.raises(NotYours, match="own decision"):
-        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(bench, review_id, "sam", outcome=OVERTURNED)
     assert queries.rating_book(bench.market, "bo").rated["bo"].ratings == 0
 
@@ -94,9 +97,9 @@ def test_people_can_contest_decisions_about_themselves_for_a_limited_time() -> N
     bench, _ = under_review()
     own = decision_of(bench, queries.account(bench.market, "bo").decision_id)
     with pytest.raises(NotYours):
-        bench.do(commands.ContestDecision(person_id="eve", decision=own, statement="no"))
+        bench.do(Command(commands.ContestDecision(person_id="eve", decision=own, statement="no")))
     # A review is already open, so the courier's statement is added to it.
-    objection = commands.ContestDecision(person_id="bo", decision=own, statement="the app froze twice")
+    objection = Command(commands.ContestDecision(person_id="bo", decision=own, statement="the app froze twice"))
     assert bench.do(objection)[0].HasField("review_statement_added")
     assert len(queries.reviews(bench.market)) == 1
     assert next(iter(queries.reviews(bench.market).values())).statement.endswith("the app froze twice")
@@ -113,7 +116,7 @@ def test_nobody_can_make_an_open_review_too_long_to_read() -> None:
     """Each list of reviews holds the statements, so one person could keep all reviewers from their work."""
     bench, _ = under_review()
     own = decision_of(bench, queries.account(bench.market, "bo").decision_id)
-    said = commands.ContestDecision(person_id="bo", decision=own, statement="x" * 4000)
+    said = Command(commands.ContestDecision(person_id="bo", decision=own, statement="x" * 4000))
     for _ in range(4):
         bench.do(said)
     with pytest.raises(InvalidField, match="statement: is too long"):
@@ -124,7 +127,7 @@ def test_nobody_can_fill_the_queue_of_reviews_and_delay_the_answers_to_others() 
     bench = Bench()
     for number in range(101):
         bench.place(f"job-{number}")
-        bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="ann"))
+        bench.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
     prices = [decision_of(bench, bench.job(f"job-{number}").price_decision_id, "ann") for number in range(101)]
     reviews = [contest(bench, price, person_id="ann") for price in prices[:100]]
     with pytest.raises(WrongState, match="100 of your contests wait"):

@@ -6,6 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound, NotYours, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.languages.reasons import sentence_of
@@ -23,8 +24,8 @@ def rate(
     bench: Bench, stars: int, by: job_pb2.Actor = CLIENT, job_id: str = "job", tags: tuple[str, ...] = ()
 ) -> rating_pb.Rating:
     rater = "ann" if by == CLIENT else "bo"
-    given = rating_pb.Rating(job_id=job_id, rater=by, rater_id=rater, stars=stars, tags=tags)
-    return bench.do(commands.RateJob(rating=given))[0].job_rated.rating
+    given = rating_pb.RateJobRequest(job_id=job_id, rater=by, rater_id=rater, stars=stars, tags=tags)
+    return bench.do(Command(given))[0].job_rated.rating
 
 
 def served(**more: object) -> Bench:
@@ -56,9 +57,9 @@ def test_each_side_rates_once_within_the_window_and_only_their_own_completed_job
     for side in (CLIENT, COURIER):
         with pytest.raises(WrongState, match="already rated this job"):
             rate(bench, 1, side)
-    stranger = rating_pb.Rating(job_id="job", rater=CLIENT, rater_id="eve", stars=1)
+    stranger = rating_pb.RateJobRequest(job_id="job", rater=CLIENT, rater_id="eve", stars=1)
     with pytest.raises(NotYours):
-        bench.do(commands.RateJob(rating=stranger))
+        bench.do(Command(stranger))
     bench.place("open")
     with pytest.raises(WrongState, match="completed"):
         rate(bench, 5, job_id="open")
@@ -76,13 +77,13 @@ def test_a_job_that_is_only_in_the_tables_can_be_rated_once() -> None:
     bench.wait(5000)
     bench.place("another")
     assert "job" not in queries.jobs(bench.market)
-    given = rating_pb.Rating(job_id="job", rater=CLIENT, rater_id="ann", stars=4)
-    bench.do(commands.RateJob(rating=given, past=commands.PastJob(job=job)))
+    given = rating_pb.RateJobRequest(job_id="job", rater=CLIENT, rater_id="ann", stars=4)
+    bench.do(Command(given, past=commands.PastJob(job=job)))
     assert queries.rating_book(bench.market, "bo").rated["bo"].ratings == 1
     with pytest.raises(WrongState, match="already"):
-        bench.do(commands.RateJob(rating=given, past=commands.PastJob(job=job)))
+        bench.do(Command(given, past=commands.PastJob(job=job)))
     with pytest.raises(WrongState, match="already"):
-        bench.do(commands.RateJob(rating=given, past=commands.PastJob(job=job, by_client=4)))
+        bench.do(Command(given, past=commands.PastJob(job=job, by_client=4)))
 
 
 @pytest.mark.parametrize(
@@ -176,9 +177,11 @@ def test_scores_follow_from_the_ratings_on_the_log() -> None:
     for number in range(15):
         client = ("ann", "ben", "cleo")[number % 3]
         bench.serve(f"job-{number}", "bo", client_id=client)
-        given = rating_pb.Rating(job_id=f"job-{number}", rater=CLIENT, rater_id=client, stars=1 + number * 2 % 5)
+        given = rating_pb.RateJobRequest(
+            job_id=f"job-{number}", rater=CLIENT, rater_id=client, stars=1 + number * 2 % 5
+        )
         given.tags.extend(["price"] if number % 5 == 4 else [])
-        bench.do(commands.RateJob(rating=given))
+        bench.do(Command(given))
     slow = SlowBook(queries.score_rules(bench.market))
     for event in bench.log:
         rating = event.job_rated.rating

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, NotFound, NotYours
 from dispatcher.log import lookups
 from dispatcher.log.projections import Projections, Rows
@@ -17,6 +17,7 @@ from dispatcher.market import queries
 from gig.v1 import job_pb2
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
 from tests.support.kit import Bench
 
 PEOPLE = ("ann", "bo", "cy", "dee", "eve")
@@ -25,10 +26,10 @@ KINDS = [kind for kind in pb.ReviewKind.values() if kind]
 
 def flag(bench: Bench, job_id: str) -> None:
     job = bench.job(job_id)
-    rating = rating_pb.Rating(
+    rating = rating_pb.RateJobRequest(
         job_id=job_id, rater=job_pb2.ACTOR_CLIENT, rater_id=job.client_id, stars=1, tags=["safety"]
     )
-    bench.do(commands.RateJob(rating=rating))
+    bench.do(Command(rating))
 
 
 @given(client=st.sampled_from(PEOPLE), declines=st.booleans(), order=st.permutations(PEOPLE), by_name=st.booleans())
@@ -52,7 +53,7 @@ def test_only_people_who_were_not_involved_decide(client, declines, order, by_na
     flag(bench, "job")
     review_id = next(iter(queries.reviews(bench.market)))
     for person in order:
-        claim = commands.ClaimReview(reviewer_id=person, review_id=review_id if by_name else "")
+        claim = Command(ClaimReviewRequest(reviewer_id=person, review_id=review_id if by_name else ""))
         if person in part:
             with pytest.raises(NotYours if by_name else NotFound):
                 bench.do(claim)
@@ -81,13 +82,13 @@ def after_a_job() -> Bench:
 def test_people_who_shared_a_job_decide_no_review_about_each_others_accounts(subject) -> None:
     """A courier once ended the account of a client who had given one star."""
     bench = after_a_job()
-    bench.do(commands.OpenReview(operator_id="olu", subject_id=subject, statement="two complaints"))
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id=subject, statement="two complaints")))
     opened = queries.reviews(bench.market).values()
     review_id = next(one.review_id for one in opened if one.kind == pb.REVIEW_KIND_STANDING)
     for person in {"client", "declines", "holds"} - {subject}:
         with pytest.raises(NotYours, match="with whom you have had a job"):
-            bench.do(commands.ClaimReview(reviewer_id=person, review_id=review_id))
-    bench.do(commands.ClaimReview(reviewer_id="stranger", review_id=review_id))
+            bench.do(Command(ClaimReviewRequest(reviewer_id=person, review_id=review_id)))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="stranger", review_id=review_id)))
 
 
 async def test_the_tables_find_the_people_of_a_job_that_has_left_memory(pool) -> None:
@@ -132,12 +133,13 @@ def test_people_found_in_the_tables_can_neither_claim_nor_decide() -> None:
     review_id = next(iter(queries.reviews(bench.market)))
     conflicts = frozenset({review_id})
     with pytest.raises(NotYours):
-        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id, conflicts=conflicts))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id), conflicts=conflicts))
     with pytest.raises(NotFound):
-        bench.do(commands.ClaimReview(reviewer_id="ria", conflicts=conflicts))
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
-    decision = commands.DecideReview(
-        reviewer_id="ria", review_id=review_id, outcome=pb.REVIEW_OUTCOME_UPHELD, reason="read", conflicts=conflicts
+        bench.do(Command(ClaimReviewRequest(reviewer_id="ria"), conflicts=conflicts))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    decision = Command(
+        DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=pb.REVIEW_OUTCOME_UPHELD, reason="read"),
+        conflicts=conflicts,
     )
     with pytest.raises(NotYours):
         bench.do(decision)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.market import queries
 from dispatcher.measures import Measures
@@ -14,6 +15,8 @@ from dispatcher.measures.catalogue.automation.review_work import ReviewWork
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
 from ratings.standing import Level
 from tests.dispatcher.market.reviews.helpers import (
     ENDED,
@@ -87,21 +90,21 @@ def test_an_invalid_decision_is_refused_with_its_field(field, change) -> None:
 def test_a_decision_needs_a_valid_claim_by_another_person() -> None:
     bench, review = under_review()
     with pytest.raises(NotYours, match="about yourself"):
-        bench.do(commands.ClaimReview(reviewer_id="bo", review_id=review.review_id))
-    unclaimed = commands.DecideReview(
-        reviewer_id="ria", review_id=review.review_id, outcome=UPHELD, reason=REASON, level=WATCH
+        bench.do(Command(ClaimReviewRequest(reviewer_id="bo", review_id=review.review_id)))
+    unclaimed = Command(
+        DecideReviewRequest(reviewer_id="ria", review_id=review.review_id, outcome=UPHELD, reason=REASON, level=WATCH)
     )
     with pytest.raises(WrongState, match="claim this review first"):
         bench.do(unclaimed)
-    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review.review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
     with pytest.raises(WrongState, match="another reviewer"):
-        bench.do(commands.ClaimReview(reviewer_id="sam", review_id=review.review_id))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="sam", review_id=review.review_id)))
     bench.wait(1801)
     with pytest.raises(WrongState, match="has expired"):
         bench.do(unclaimed)
-    bench.do(commands.ClaimReview(reviewer_id="sam"))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="sam")))
     with pytest.raises(NotFound):
-        bench.do(commands.ClaimReview(reviewer_id="tia"))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="tia")))
 
 
 def test_an_opinion_is_paid_and_records_its_time() -> None:
@@ -117,7 +120,7 @@ def test_two_different_opinions_need_a_third_and_the_majority_decides() -> None:
     decide(bench, review.review_id, "ria", level=ENDED)
     assert level(bench) is Level.UNDER_REVIEW
     with pytest.raises(WrongState, match="already given your opinion"):
-        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review.review_id))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
     decide(bench, review.review_id, "sam", outcome=OVERTURNED)
     assert level(bench) is Level.UNDER_REVIEW
     decide(bench, review.review_id, "tia", level=ENDED)
@@ -165,11 +168,11 @@ def test_an_excluded_rating_counts_after_a_human_decides_so() -> None:
 def test_an_operator_can_open_a_review_but_not_decide_it() -> None:
     bench = Bench()
     bench.online()
-    opened = commands.OpenReview(operator_id="olu", subject_id="bo", statement="a complaint by telephone")
+    opened = Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint by telephone"))
     review_id = bench.do(opened)[-1].review_opened.review.review_id
     assert level(bench) is Level.UNDER_REVIEW
     with pytest.raises(NotYours, match="own decision"):
-        bench.do(commands.ClaimReview(reviewer_id="olu", review_id=review_id))
+        bench.do(Command(ClaimReviewRequest(reviewer_id="olu", review_id=review_id)))
     with pytest.raises(WrongState, match="already open"):
         bench.do(opened)
     decide(bench, review_id, "sam", level=RESTRICTED)
@@ -178,7 +181,7 @@ def test_an_operator_can_open_a_review_but_not_decide_it() -> None:
 
 def test_a_client_whose_account_is_ended_cannot_place() -> None:
     bench = Bench()
-    opened = commands.OpenReview(operator_id="olu", subject_id="ann", statement="does not pay")
+    opened = Command(OpenReviewRequest(operator_id="olu", subject_id="ann", statement="does not pay"))
     decide(bench, bench.do(opened)[-1].review_opened.review.review_id, level=ENDED)
     with pytest.raises(WrongState, match="ended"):
         bench.place()
@@ -186,25 +189,25 @@ def test_a_client_whose_account_is_ended_cannot_place() -> None:
 
 def test_a_person_with_activity_in_progress_cannot_be_erased() -> None:
     bench, review = under_review()
-    erase = commands.ErasePerson(person_id="bo", pseudonym="erased-1")
+    erase = Command(commands.ErasePerson(person_id="bo", pseudonym="erased-1"))
     with pytest.raises(WrongState, match="go offline"):
         bench.do(erase)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="of this account is open"):
         bench.do(erase)
     decide(bench, review.review_id, level=WATCH)
     assert bench.do(erase)[0].person_erased.pseudonym == "erased-1"
     bench.place("live")
     with pytest.raises(WrongState, match="in progress"):
-        bench.do(commands.ErasePerson(person_id="ann", pseudonym="erased-2"))
+        bench.do(Command(commands.ErasePerson(person_id="ann", pseudonym="erased-2")))
 
 
 def test_a_reviewer_cannot_be_erased_before_their_reviews_end() -> None:
     bench, review = under_review(second_opinions=10_000)
-    bench.do(commands.OpenReview(operator_id="olu", subject_id="ann", statement="does not pay"))
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id="ann", statement="does not pay")))
     decide(bench, review.review_id, "ria", level=WATCH)
     for person in ("ria", "olu"):
         with pytest.raises(WrongState, match="of your decision is open"):
-            bench.do(commands.ErasePerson(person_id=person, pseudonym="erased-1"))
+            bench.do(Command(commands.ErasePerson(person_id=person, pseudonym="erased-1")))
     decide(bench, review.review_id, "sam", level=WATCH)
-    assert bench.do(commands.ErasePerson(person_id="ria", pseudonym="erased-1"))
+    assert bench.do(Command(commands.ErasePerson(person_id="ria", pseudonym="erased-1")))

@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.market.reviews.standing import rule_sentence
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import CancelJobRequest
 from ratings.standing import Level, StandingCause, StandingRule
 from tests.dispatcher.market.reviews.helpers import ENDED, RESTRICTED, WATCH, decide, level, rated, strict, under_review
 from tests.support.kit import Bench
@@ -59,7 +60,7 @@ def test_declined_offers_count_only_if_the_policy_says_so() -> None:
         bench.place(f"job-{number}")
         bench.round()
         bench.answer(bench.job(f"job-{number}").offer_id, accept=False)
-        bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="ann"))
+        bench.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
     bench.wait(0)
     assert level(bench) is Level.GOOD
     assert queries.account(bench.market, "bo").conduct.declined == 0
@@ -91,7 +92,7 @@ def test_given_up_jobs_count_as_a_share_of_accepted_jobs() -> None:
         bench.round()
         bench.answer(bench.job(f"job-{number}").offer_id)
         bench.progress("FAILED", f"job-{number}")
-        bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="ann"))
+        bench.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
         bench.wait(0)
     assert level(bench) is Level.WATCH
     assert "given up before the pickup" in rule_sentence(queries.account(bench.market, "bo").change)

@@ -9,13 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import LONGEST_US, SECOND, micros, span
 from dispatcher.explain.policy_document import markdown
 from dispatcher.market import Market
 from dispatcher.market.state.rounds import Exclusion, next_exclusion, wait_us
 from dispatcher.policy import document
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.sizes import costly
 from tests.support.kit import HERE, Bench
 
@@ -131,7 +132,7 @@ def test_a_withdrawn_offer_does_not_count() -> None:
     bench = Decliners(offers(5.0))
     bench.round()
     courier_id = bench.job().courier_id
-    bench.do(commands.GoOffline(courier_id=courier_id))
+    bench.do(Command(GoOfflineRequest(courier_id=courier_id)))
     assert not bench.market.snapshot().exclusions
 
 

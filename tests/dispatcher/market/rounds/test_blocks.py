@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1.oversight_service_pb2 import SetBlockRequest
 from matching.solve.round import solve
 from tests.support.kit import Bench
 from tests.support.market.operations import assign
 from tests.support.market.scheduling import scheduling
 
-BLOCK = commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
+BLOCK = Command(SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
 
 
 def waiting() -> Bench:
@@ -73,7 +74,9 @@ def test_a_block_during_a_round_prevents_the_offer() -> None:
 def test_a_block_leaves_offers_of_other_clients_and_jobs_in_progress() -> None:
     bench = waiting()
     bench.round()
-    bench.do(commands.SetBlock(client_id="eve", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+    bench.do(
+        Command(SetBlockRequest(client_id="eve", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+    )
     assert bench.state() == "OFFERED"
     bench.answer(bench.job().offer_id)
     bench.do(BLOCK)

@@ -6,6 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
@@ -61,7 +62,7 @@ def test_a_ride_expires_after_the_longest_wait_and_a_delivery_needs_attention() 
     bench.wait(1_201)
     assert (bench.state("ride"), bench.state("meal")) == ("EXPIRED", "QUEUED")
     assert [job_id for _, job_id in queries.longest_waits(bench.market, 9, bench.now)] == ["meal"]
-    bench.do(commands.CheckDue(ends_waiting=True))
+    bench.do(Command(commands.CheckDue(ends_waiting=True)))
     assert bench.state("meal") == "EXPIRED"
 
 

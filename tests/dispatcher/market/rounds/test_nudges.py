@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
@@ -19,6 +19,7 @@ from geo.positions.cells import cell_at, cell_name, cells_at, centre_of
 from geo.units import Floats, to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.streams.messages import messages
 from tests.support.kit import Bench
@@ -98,7 +99,7 @@ def test_work_or_the_end_of_the_shift_closes_a_nudge(leaves: bool, outcome: str)
     bench = busy_city()
     nudged(bench)
     if leaves:
-        bench.do(commands.GoOffline(courier_id="bo", reason="home"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo", offline={"reason": "home"})))
     else:
         bench.round()
         bench.answer(queries.courier(bench.market, "bo").offer_id)

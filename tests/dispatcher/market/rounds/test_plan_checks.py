@@ -7,14 +7,17 @@ from collections.abc import Callable
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
 from matching.solve.round import solve
-from tests.support.kit import Bench, place_at, stop
+from tests.support.kit import Bench, intervention, place_at, stop
 from tests.support.market.offers import sharing
 from tests.support.market.plans import at, holding, reserving
 from tests.support.zones import collection, square
@@ -31,25 +34,25 @@ def plan(bench: Bench) -> str:
 
 def bar_cars(bench: Bench, where: tuple[float, float] = at(0, 600)) -> None:
     zone = square(where[1] - 0.001, where[0] - 0.001, 0.002, name="park", rule="no_entry", vehicles=["car"])
-    bench.do(commands.SetZones(geojson=collection(zone), operator_id="olu"))
+    bench.do(Command(SetZonesRequest(geojson=collection(zone), operator_id="olu")))
 
 
 def stop_sharing(bench: Bench) -> None:
-    bench.do(commands.SetPolicy(policy=policy.load("plain"), operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=policy.load("plain"), operator_id="olu")))
 
 
 def move_pickup(bench: Bench) -> None:
     place = place_at(at(10))
-    bench.do(commands.ChangeStop(**BY_OPERATOR, job_id="a", stop=job_pb2.STOP_KIND_PICKUP, place=place))
+    bench.do(intervention("change_stop", "a", change={"stop": job_pb2.STOP_KIND_PICKUP, "place": place}, **BY_OPERATOR))
 
 
 def come_back_by_bicycle(bench: Bench) -> None:
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.online(vehicle_type=types_pb2.VEHICLE_TYPE_BICYCLE)
 
 
 def block(bench: Bench) -> None:
-    bench.do(commands.SetBlock(**BY_OPERATOR, client_id="cy", courier_id="bo", blocked=True))
+    bench.do(Command(SetBlockRequest(client_id="cy", courier_id="bo", blocked=True, **BY_OPERATOR)))
 
 
 # What happens after the offer of b, and Bo's plan after they try to accept it.
@@ -58,7 +61,7 @@ MEANWHILE: dict[str, tuple[Callable[[Bench], object], str]] = {
     "arrives": (lambda bench: bench.progress("ARRIVED", "a"), "bbaa"),
     "picks up": (lambda bench: bench.progress("PICKED_UP", "a"), "a"),
     "gives a job back": (lambda bench: bench.progress("FAILED", "a"), "bb"),
-    "a job is cancelled": (lambda bench: bench.do(commands.CancelJob(job_id="a", client_id="ann")), "bb"),
+    "a job is cancelled": (lambda bench: bench.do(Command(CancelJobRequest(job_id="a", client_id="ann"))), "bb"),
     "a job is corrected": (move_pickup, "bbaa"),
     "a zone bars the car": (bar_cars, "aa"),
     "a zone elsewhere": (lambda bench: bar_cars(bench, at(-3000)), "bbaa"),

@@ -9,13 +9,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import timestamp
 from dispatcher.explain.policy_document import markdown
 from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest, SetDestinationRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest
 from tests.sizes import costly
 from tests.support.kit import LatLng, place_at
 from tests.support.market.offers import CAR_PARK, TERMINAL, Airport, queues, why
@@ -26,11 +29,13 @@ CLIENT = "ann"
 
 
 def heads_elsewhere(bench: Airport, name: str) -> None:
-    bench.do(commands.SetDestination(courier_id=name, destination=place_at(SOUTH).position))
+    bench.do(Command(SetDestinationRequest(courier_id=name, destination=place_at(SOUTH).position)))
 
 
 def is_blocked(bench: Airport, name: str) -> None:
-    bench.do(commands.SetBlock(client_id=CLIENT, courier_id=name, blocked=True, operator_id="olu", reason="asked for"))
+    bench.do(
+        Command(SetBlockRequest(client_id=CLIENT, courier_id=name, blocked=True, operator_id="olu", reason="asked for"))
+    )
 
 
 # Reasons why a courier in line cannot take the job, with their filters. Vehicle and shift end are set when the courier
@@ -49,7 +54,7 @@ LINES = st.lists(st.sampled_from(sorted(HANDICAPS)), min_size=1, max_size=5)
 def line_of(handicaps: list[str], chosen: policy_pb.Policy | None = None) -> tuple[Airport, list[str]]:
     """Return a market with couriers in line in this order, each with a handicap, and their ids."""
     bench = Airport()
-    bench.do(commands.SetPolicy(policy=chosen or patient(), operator_id="op"))
+    bench.do(Command(SetPolicyRequest(policy=chosen or patient(), operator_id="op")))
     names = [f"courier-{number}" for number in range(len(handicaps))]
     for name, handicap in zip(names, handicaps, strict=True):
         _come(bench, name, CAR_PARK, handicap)
@@ -63,7 +68,7 @@ def _come(bench: Airport, name: str, at: LatLng, handicap: str) -> None:
     online = courier_pb.GoOnline(profile=profile, position=place_at(at).position)
     if handicap == "shift end":
         online.shift_end.CopyFrom(timestamp(bench.now + 30_000_000))
-    bench.do(commands.GoOnline(courier_id=name, online=online))
+    bench.do(Command(GoOnlineRequest(courier_id=name, online=online)))
     obstacle = HANDICAPS[handicap][1]
     if obstacle is not None:
         obstacle(bench, name)
@@ -158,7 +163,7 @@ def test_a_courier_who_could_take_two_jobs_does_not_overtake_others_in_line() ->
     chosen.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
     chosen.matching.weights.deadhead = 10.0
     bench = Airport()
-    bench.do(commands.SetPolicy(policy=chosen, operator_id="op"))
+    bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="op")))
     for name, at in (("first", CAR_PARK), ("second", TERMINAL)):
         bench.online(name, at)
         bench.seen(**{name: 0})
@@ -171,7 +176,7 @@ def test_a_courier_who_could_take_two_jobs_does_not_overtake_others_in_line() ->
 @pytest.mark.parametrize(("limit", "line"), [(0, ["first", "second"]), (2, ["second", "first"])])
 def test_declining_costs_the_place_only_if_the_policy_says_so(limit, line) -> None:
     bench = Airport()
-    bench.do(commands.SetPolicy(policy=patient(limit), operator_id="op"))
+    bench.do(Command(SetPolicyRequest(policy=patient(limit), operator_id="op")))
     for name in ("first", "second"):
         bench.online(name, CAR_PARK)
         bench.seen(**{name: 0})
@@ -181,7 +186,7 @@ def test_declining_costs_the_place_only_if_the_policy_says_so(limit, line) -> No
         offer_id = bench.job(f"ride-{number}").offer_id
         assert bench.job(f"ride-{number}").courier_id == "first"
         bench.answer(offer_id, "first", accept=False)
-        bench.do(commands.CancelJob(job_id=f"ride-{number}", client_id="ann"))
+        bench.do(Command(CancelJobRequest(job_id=f"ride-{number}", client_id="ann")))
     assert bench.line() == ["first", "second"]
     assert bench.market.courier_view("first").queue.declines == 2
     assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
@@ -193,7 +198,7 @@ def test_declining_costs_the_place_only_if_the_policy_says_so(limit, line) -> No
 
 def test_declining_a_job_outside_the_zone_does_not_count() -> None:
     bench = Airport()
-    bench.do(commands.SetPolicy(policy=patient(1), operator_id="op"))
+    bench.do(Command(SetPolicyRequest(policy=patient(1), operator_id="op")))
     bench.online("first", (40.09, -73.95))
     bench.seen(first=0)
     bench.place("ride", pickup=(40.11, -73.95), dropoff=NORTH)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import micros
 from dispatcher.market import Market, PositionDelta, queries
 from geo.units import to_e7
 from gig.v1 import offer_pb2, types_pb2
+from gig.v1.courier_service_pb2 import SetDestinationRequest
 from matching.edges import search
 from matching.solve.round import solve
 from tests.support.kit import Bench
@@ -64,7 +65,7 @@ def test_a_job_that_a_round_had_no_time_for_comes_first_in_the_next_round(monkey
     # More couriers than are compared: all nearer ones have a destination elsewhere.
     for index in range(60):
         bench.online(f"c{index}", (40.7501, -73.98))
-        bench.do(commands.SetDestination(courier_id=f"c{index}", destination=away))
+        bench.do(Command(SetDestinationRequest(courier_id=f"c{index}", destination=away)))
     bench.online("bo", (40.752, -73.98))
     bench.place("job")
     with monkeypatch.context() as hurried:

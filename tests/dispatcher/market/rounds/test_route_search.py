@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from matching.solve.round import solve
 from tests.support.kit import START, Bench, north
 from tests.support.market.offers import why
@@ -97,7 +98,7 @@ def test_client_couriers_and_operator_learn_that_a_job_is_planned(solver: str) -
     assert not other.chosen_cost
     asked = "job", PositionDelta.none(), bench.now
     assert bench.market.explain_wait(*asked, for_client=True).sentence.startswith("A courier is planned")
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert "planned" not in bench.market.explain_wait(*asked).sentence
 
 

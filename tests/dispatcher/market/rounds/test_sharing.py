@@ -5,15 +5,17 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.languages.reasons import sentence
 from dispatcher.market import PositionDelta, queries
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.market import Rounds
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
+from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
 from gig.v1.job_pb2 import STOP_KIND_DROPOFF as DROPOFF
 from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
+from gig.v1.oversight_service_pb2 import SetBlockRequest
 from matching.solve.round import solve
 from tests.support.kit import Bench, north, place_at
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
@@ -96,7 +98,7 @@ def test_the_last_round_counts_the_offers_that_it_made(overtaken: bool, offers: 
         bench.place(f"meal-{number}", kind=types_pb2.JOB_KIND_DELIVERY, pickup=WEST, dropoff=NEAR_WEST)
     opened = bench.market.problem(PositionDelta.none(), bench.now)
     if overtaken:
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
     for event in bench.log:
         measures.apply(event)
@@ -115,7 +117,7 @@ def test_a_released_job_that_joins_a_bundle_does_not_keep_the_distance_of_its_fi
     assert bench.job("released").pickup_distance_metres > 1000
     bench.place("new", **meal)
     bench.progress("FAILED", "released", "cy")
-    bench.do(commands.GoOffline(courier_id="cy"))
+    bench.do(Command(GoOfflineRequest(courier_id="cy")))
     bench.online("bo", NEAR_WEST)
     bench.round()
     (offer,) = queries.offers(bench.market).values()
@@ -128,13 +130,13 @@ def test_a_released_job_that_joins_a_bundle_does_not_keep_the_distance_of_its_fi
 def test_a_courier_with_a_destination_only_gets_jobs_towards_it() -> None:
     bench = Bench(sharing())
     bench.online("bo", WEST)
-    bench.do(commands.SetDestination(courier_id="bo", destination=place_at(EAST).position))
+    bench.do(Command(SetDestinationRequest(courier_id="bo", destination=place_at(EAST).position)))
     bench.place("away", pickup=WEST, dropoff=(40.75, -74.03))
     bench.place("there", pickup=WEST, dropoff=NEAR_EAST)
     bench.round()
     assert (bench.state("away"), bench.job("there").courier_id) == ("QUEUED", "bo")
     bench.answer(bench.job("there").offer_id, accept=False)
-    bench.do(commands.SetDestination(courier_id="bo", destination=None))
+    bench.do(Command(SetDestinationRequest(courier_id="bo", destination=None)))
     bench.round()
     assert bench.job("away").courier_id == "bo"
 
@@ -143,14 +145,14 @@ def test_a_blocked_pair_is_never_matched() -> None:
     bench = Bench()
     bench.online("bo")
     block = {"client_id": "ann", "courier_id": "bo", "operator_id": "op", "reason": "asked for it"}
-    bench.do(commands.SetBlock(**block, blocked=True))
+    bench.do(Command(SetBlockRequest(blocked=True, **block)))
     bench.place("job")
     settled = bench.round()[0].round_settled
     assert bench.state("job") == "QUEUED"
     assert [(count.gate, count.removed) for count in settled.unmatched_gates] == [
         (offer_pb2.ELIGIBILITY_FILTER_BLOCKED, 1)
     ]
-    bench.do(commands.SetBlock(**block, blocked=False))
+    bench.do(Command(SetBlockRequest(blocked=False, **block)))
     bench.round()
     assert bench.job("job").courier_id == "bo"
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market.engine.driver import Driver, SimulatedPositions
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from matching.solve.round import solve
 from tests.support.kit import Bench, spec
 
@@ -68,7 +69,7 @@ def test_a_scheduled_job_does_not_expire_before_its_pickup_time(lead_s: int, max
     market = Clockwork(policy.checked(chosen))
     ahead_s = 3000
     wanted = spec(pickup_after={"seconds": market.bench.now // SECOND + ahead_s})
-    market.bench.do(commands.PlaceJob(job_id="job", client_id="ann", spec=wanted))
+    market.bench.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
     market.run(ahead_s - 60)
     assert market.bench.state() in ("SCHEDULED", "QUEUED")
     # The only courier comes a minute before the pickup time.

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import offer_for_courier
@@ -17,8 +17,10 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.operations_service_pb2 import Assignment
 from matching.solve.round import solve
-from tests.support.kit import HERE, Bench
+from tests.support.kit import HERE, Bench, intervention
 from tests.support.market.offers import COURIERS, offered, waves_of
 
 TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
@@ -71,7 +73,7 @@ def test_a_log_with_two_winners_breaks_an_invariant() -> None:
 def test_a_job_that_is_given_up_is_offered_again_to_couriers_who_were_too_late() -> None:
     bench = offered(couriers=3)
     bench.answer(offers_by_courier(bench)["cy"].offer_id, "cy")
-    bench.do(commands.UnassignJob(**BY_OPERATOR, job_id="job"))
+    bench.do(intervention("unassign_job", "job", **BY_OPERATOR))
     bench.round()
     assert set(offers_by_courier(bench)) == {"bo", "di"}
 
@@ -92,7 +94,7 @@ def test_a_job_waits_for_the_others_if_one_courier_declines() -> None:
 
 def test_all_offers_are_withdrawn_when_the_client_cancels() -> None:
     bench = offered()
-    events = bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    events = bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     assert answers(events) == [(name, courier_pb.OFFER_OUTCOME_WITHDRAWN) for name in ("bo", "cy", "di")]
     assert bench.state() == "CANCELLED"
     assert queries.contradictions(bench.market) == []
@@ -101,8 +103,8 @@ def test_all_offers_are_withdrawn_when_the_client_cancels() -> None:
 
 def test_an_operator_can_give_a_job_of_a_wave_to_one_courier() -> None:
     bench = offered()
-    chosen = commands.Assignment(courier_id="di", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
-    bench.do(commands.AssignJob(**BY_OPERATOR, job_id="job", assignment=chosen))
+    chosen = Assignment(courier_id="di", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+    bench.do(intervention("assign_job", "job", assignment=chosen, **BY_OPERATOR))
     assert (bench.state(), bench.job().courier_id) == ("ASSIGNED", "di")
     assert offers_by_courier(bench) == {}
     assert violations(bench.log) == []
@@ -159,7 +161,7 @@ def test_a_job_that_a_courier_accepts_during_the_round_gets_no_wave() -> None:
         bench.online(courier_id)
     bench.place()
     opened = bench.market.problem(PositionDelta.none(), bench.now)
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     events = bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
     assert [event.WhichOneof("body") for event in events] == ["round_settled"]
 

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, duration, micros, timestamp
@@ -25,6 +26,9 @@ from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import series_pb2 as pb
 from gig.v1 import types_pb2
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest, SetZonesRequest
+from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
 from tests.dispatcher.market.reviews.helpers import RESTRICTED, decide
 from tests.support.kit import HERE, START, THERE, Bench, spec, stop
 from tests.support.market.scheduling import at, created, jobs, local, pickups, repeated
@@ -64,7 +68,7 @@ def test_each_job_has_the_price_of_the_moment_in_which_it_is_placed() -> None:
     dearer = policy.load("plain")
     dearer.fares[0].minimum = 5000
     dearer.ClearField("notice_period")
-    bench.do(commands.SetPolicy(policy=dearer, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=dearer, operator_id="olu")))
     bench.wait(DAY)
     first, second = jobs(bench)
     assert first.fare.total.minor_units < second.fare.total.minor_units == 5000
@@ -73,7 +77,7 @@ def test_each_job_has_the_price_of_the_moment_in_which_it_is_placed() -> None:
 def test_a_job_of_a_series_can_be_cancelled_alone() -> None:
     bench = created("FREQ=DAILY")
     bench.wait(0)
-    bench.do(commands.CancelJob(job_id=jobs(bench)[0].job_id, client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id=jobs(bench)[0].job_id, client_id="ann")))
     bench.wait(DAY / 2)
     assert bench.state(jobs(bench)[0].job_id) == "CANCELLED"
     bench.wait(DAY / 2)
@@ -115,21 +119,21 @@ def test_a_market_that_was_down_places_no_jobs_for_the_past() -> None:
 def test_a_job_that_cannot_be_placed_is_reported_and_the_series_continues() -> None:
     bench = created("FREQ=DAILY")
     closed = collection(square(-73.99, 40.74, 0.02, name="market square", rule="no_pickup"))
-    bench.do(commands.SetZones(geojson=closed, operator_id="olu"))
+    bench.do(Command(SetZonesRequest(geojson=closed, operator_id="olu")))
     events = bench.wait(0)
     (missed,) = series(bench).missed
     assert "market square" in missed.reason
     entry = entry_of(events[0], Narrator(bench.market))
     assert list(entry.job_ids) == ["run"]
     assert entry.sentence.startswith("The market could not place the job for 2023-11-15 12:45:00 UTC. Reason: ")
-    bench.do(commands.SetZones(geojson="", operator_id="olu"))
+    bench.do(Command(SetZonesRequest(geojson="", operator_id="olu")))
     bench.wait(DAY)
     assert pickups(bench) == ["Thu 11-16 07:45"]
 
 
 def test_a_restricted_client_gets_no_jobs_but_keeps_the_series() -> None:
     bench = created("FREQ=DAILY", "2023-11-20T08:00")
-    bench.do(commands.OpenReview(operator_id="olu", subject_id="ann", statement="three unpaid rides"))
+    bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id="ann", statement="three unpaid rides")))
     decide(bench, next(iter(queries.reviews(bench.market))), level=RESTRICTED)
     bench.wait(5.2 * DAY)
     assert jobs(bench) == []
@@ -139,13 +143,13 @@ def test_a_restricted_client_gets_no_jobs_but_keeps_the_series() -> None:
 
 def test_a_skipped_date_has_no_job() -> None:
     bench = created("FREQ=DAILY", skipped=["2023-11-16"])
-    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-11-17"))
+    bench.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-17")))
     assert upcoming(bench)[:2] == ["Wed 11-15 07:45", "Sat 11-18 07:45"]
     bench.wait(0)
     with pytest.raises(WrongState, match="cancel the job if it is already placed"):
-        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-11-15"))
+        bench.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-15")))
     with pytest.raises(InvalidField, match="date: must be a date"):
-        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-02-30"))
+        bench.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-02-30")))
 
 
 @given(st.dates(date(1, 1, 2), date(9999, 12, 30)), st.sampled_from(["skip", "skipped", "first", "until"]))
@@ -164,9 +168,12 @@ def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(da
         "first": repeated(rule, f"{day}T07:45"),
         "until": repeated(f"{rule};UNTIL={str(day).replace('-', '')}T000000Z"),
     }.get(where)
-    calls: list[commands.Command] = [commands.SkipSeriesDate(series_id="run", client_id="ann", date=str(day))]
+    calls: list[Command] = [Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=str(day)))]
     if fields is not None:
-        calls = [commands.CreateSeries(series_id="other", **fields), commands.ChangeSeries(series_id="run", **fields)]
+        calls = [
+            Command(CreateSeriesRequest(**fields), item_id="other"),
+            Command(ChangeSeriesRequest(series_id="run", **fields)),
+        ]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(rrule, "_iter", counted)
         for call in calls:
@@ -198,9 +205,9 @@ def test_skipped_dates_count_in_the_time_zone_of_the_series() -> None:
 
 def test_a_date_can_be_skipped_at_most_366_days_ahead() -> None:
     bench = created("FREQ=DAILY")
-    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-14"))
+    bench.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2024-11-14")))
     with pytest.raises(InvalidField, match="date: must be within 366 days: 2024-11-14 at the latest"):
-        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-15"))
+        bench.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2024-11-15")))
     with pytest.raises(InvalidField, match=r"recurrence.skipped_dates\[0\]: must be within 366 days"):
         created("FREQ=DAILY", skipped=["2024-11-15"])
 
@@ -210,7 +217,9 @@ def test_a_changed_time_gives_no_second_job_on_a_date_with_a_placed_one(hour: in
     bench = created("FREQ=DAILY")
     bench.wait(0)
     for minute in ("00", "30"):
-        bench.do(commands.ChangeSeries(series_id="run", **repeated("FREQ=DAILY", f"2023-11-15T0{hour}:{minute}")))
+        bench.do(
+            Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", f"2023-11-15T0{hour}:{minute}")))
+        )
         assert upcoming(bench)[0] == f"Thu 11-16 0{hour}:{minute}"
 
 
@@ -218,7 +227,7 @@ def test_a_change_keeps_the_later_pickups_of_a_date() -> None:
     bench = created("FREQ=DAILY;BYHOUR=7,20")
     bench.wait(0)
     assert pickups(bench) == ["Wed 11-15 07:45"]
-    bench.do(commands.ChangeSeries(series_id="run", **repeated("FREQ=DAILY;BYHOUR=8,21")))
+    bench.do(Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY;BYHOUR=8,21"))))
     assert upcoming(bench)[0] == "Wed 11-15 21:45"
 
 
@@ -229,9 +238,9 @@ def test_a_series_ends_after_its_last_job_or_when_its_client_ends_it() -> None:
     assert len(jobs(bench)) == 2
     assert series(bench).HasField("end_time")
     with pytest.raises(WrongState, match="has ended"):
-        bench.do(commands.EndSeries(series_id="run", client_id="ann"))
-    bench.do(commands.CreateSeries(series_id="more", **repeated("FREQ=DAILY", "2023-11-20T08:00")))
-    bench.do(commands.EndSeries(series_id="more", client_id="ann"))
+        bench.do(Command(EndSeriesRequest(series_id="run", client_id="ann")))
+    bench.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY", "2023-11-20T08:00")), item_id="more"))
+    bench.do(Command(EndSeriesRequest(series_id="more", client_id="ann")))
     bench.wait(30 * DAY)
     assert len(jobs(bench)) == 2
     assert queries.series_of(bench.market, "ann") == []
@@ -240,17 +249,17 @@ def test_a_series_ends_after_its_last_job_or_when_its_client_ends_it() -> None:
 def test_only_its_client_can_change_a_series() -> None:
     bench = created("FREQ=DAILY")
     with pytest.raises(NotYours):
-        bench.do(commands.EndSeries(series_id="run", client_id="eve"))
+        bench.do(Command(EndSeriesRequest(series_id="run", client_id="eve")))
     with pytest.raises(NotFound):
-        bench.do(commands.EndSeries(series_id="walk", client_id="ann"))
+        bench.do(Command(EndSeriesRequest(series_id="walk", client_id="ann")))
 
 
 def test_a_client_has_a_limited_number_of_series() -> None:
     bench = Bench()
     for number in range(20):
-        bench.do(commands.CreateSeries(series_id=f"run {number}", **repeated("FREQ=DAILY")))
+        bench.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id=f"run {number}"))
     with pytest.raises(WrongState, match="you have 20 series, and at most 20 are possible: end one of them first"):
-        bench.do(commands.CreateSeries(series_id="run", **repeated("FREQ=DAILY")))
+        bench.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id="run"))
 
 
 def test_a_series_starts_with_a_job_that_the_market_would_accept() -> None:
@@ -263,7 +272,7 @@ def test_a_series_starts_with_a_job_that_the_market_would_accept() -> None:
         with pytest.raises(InvalidField, match=message):
             created("FREQ=DAILY", **fields)
     with pytest.raises(InvalidField, match=r"spec\.pickup_after: is required"):
-        Bench().do(commands.CreateSeries(series_id="run", **(repeated("FREQ=DAILY") | {"spec": spec()})))
+        Bench().do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY") | {"spec": spec()}), item_id="run"))
 
 
 def test_a_shorter_horizon_places_the_jobs_later() -> None:
@@ -271,7 +280,7 @@ def test_a_shorter_horizon_places_the_jobs_later() -> None:
     shorter = policy.load("plain")
     shorter.jobs.schedule_horizon.CopyFrom(duration(3600 * SECOND))
     shorter.ClearField("notice_period")
-    bench.do(commands.SetPolicy(policy=shorter, operator_id="olu"))
+    bench.do(Command(SetPolicyRequest(policy=shorter, operator_id="olu")))
     before_s = (at("2023-11-20T07:00") - START) // SECOND
     bench.wait(before_s - 1)
     assert jobs(bench) == []
@@ -285,11 +294,11 @@ def test_a_restart_continues_the_series() -> None:
     bench.wait(DAY)
     folded, restored = Market.replay(bench.log), Market.restore(bench.market.snapshot())
     assert folded.snapshot() == restored.snapshot() == bench.market.snapshot()
-    expected = bench.market.decide(commands.CheckDue(), bench.now + DAY * SECOND)
+    expected = bench.market.decide(Command(commands.CheckDue()), bench.now + DAY * SECOND)
     assert any(event.HasField("job_placed") for event in expected)
     for market in (folded, restored):
         assert market.next_due() == bench.market.next_due()
-        assert market.decide(commands.CheckDue(), bench.now + DAY * SECOND) == expected
+        assert market.decide(Command(commands.CheckDue()), bench.now + DAY * SECOND) == expected
 
 
 @given(
@@ -310,9 +319,11 @@ def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> No
         if step == "wait":
             bench.wait(value * 3600)
             continue
-        change = commands.SkipSeriesDate(series_id="run", client_id="ann", date=value) if step == "skip" else None
+        change = (
+            Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=value)) if step == "skip" else None
+        )
         with contextlib.suppress(DispatchError):
-            bench.do(change or commands.ChangeSeries(series_id="run", **repeated(value)))
+            bench.do(change or Command(ChangeSeriesRequest(series_id="run", **repeated(value))))
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
     assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
     placed = [micros(job.spec.pickup_after) for job in jobs(bench)]
@@ -323,17 +334,17 @@ def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> No
 def test_a_person_with_an_active_series_cannot_be_erased() -> None:
     bench = created("FREQ=DAILY", "2023-11-20T08:00")
     with pytest.raises(WrongState, match="end it first"):
-        bench.do(commands.ErasePerson(person_id="ann", pseudonym="erased"))
-    bench.do(commands.EndSeries(series_id="run", client_id="ann"))
-    bench.do(commands.ErasePerson(person_id="ann", pseudonym="erased"))
+        bench.do(Command(commands.ErasePerson(person_id="ann", pseudonym="erased")))
+    bench.do(Command(EndSeriesRequest(series_id="run", client_id="ann")))
+    bench.do(Command(commands.ErasePerson(person_id="ann", pseudonym="erased")))
 
 
 def test_erasing_a_client_leaves_a_series_without_name_and_address() -> None:
     bench = Bench()
     wanted = repeated("FREQ=DAILY")
     wanted["spec"].pickup.label = "Ann's door"
-    bench.do(commands.CreateSeries(series_id="run", **wanted))
-    bench.do(commands.EndSeries(series_id="run", client_id="ann"))
+    bench.do(Command(CreateSeriesRequest(**wanted), item_id="run"))
+    bench.do(Command(EndSeriesRequest(series_id="run", client_id="ann")))
     erased = Erased("ann", "erased-1", frozenset())
     found = redact(((event.sequence, event.SerializeToString()) for event in bench.log), erased)
     bodies = dict(zip(found.sequences, map(events_pb.Event.FromString, found.bodies), strict=True))

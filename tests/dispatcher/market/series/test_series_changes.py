@@ -9,11 +9,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1.series_pb2 import ChangeSeriesRequest, SkipSeriesDateRequest
 from tests.sizes import costly
 from tests.support.kit import THERE, Bench
 from tests.support.market.scheduling import HOUR, at, created, jobs, local, pickups, repeated
@@ -32,15 +35,15 @@ def run(bench: Bench, hours: float = 240) -> None:
 
 
 def change(bench: Bench, rule: str, first: str = "2023-11-15T07:45", **more: Any) -> None:
-    bench.do(commands.ChangeSeries(series_id="run", **repeated(rule, first, **more)))
+    bench.do(Command(ChangeSeriesRequest(series_id="run", **repeated(rule, first, **more))))
 
 
 def skip(bench: Bench, day: str) -> None:
-    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date=day))
+    bench.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=day)))
 
 
 def cancel(bench: Bench) -> None:
-    bench.do(commands.CancelJob(job_id=jobs(bench)[-1].job_id, client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id=jobs(bench)[-1].job_id, client_id="ann")))
 
 
 def all_pickups(bench: Bench) -> list[str]:
@@ -74,7 +77,7 @@ def test_a_new_time_zone_gives_no_second_job_on_a_date() -> None:
     run(bench, 0)
     moved = repeated(THRICE, "2023-11-15T02:00")
     moved["recurrence"].time_zone = "Asia/Tokyo"  # 16:00 there
-    bench.do(commands.ChangeSeries(series_id="run", **moved))
+    bench.do(Command(ChangeSeriesRequest(series_id="run", **moved)))
     assert all_pickups(bench) == ["15 16:00", "16 02:00", "17 02:00"]
 
 
@@ -97,7 +100,7 @@ def test_a_count_includes_the_pickups_so_far() -> None:
 def test_a_mended_series_places_the_pickup_that_it_missed() -> None:
     bench = created(THRICE)
     closed = collection(square(-73.99, 40.74, 0.02, name="works", rule="no_pickup"))
-    bench.do(commands.SetZones(geojson=closed, operator_id="olu"))
+    bench.do(Command(SetZonesRequest(geojson=closed, operator_id="olu")))
     run(bench, 3)
     change(bench, THRICE, pickup=ELSEWHERE, dropoff=THERE)
     run(bench, 0)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import ClientLimitReached, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.conversion import convert
@@ -18,6 +18,10 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1.operations_service_pb2 import SetClientLimitsRequest
+from gig.v1.series_pb2 import CreateSeriesRequest
 from tests.support.kit import HERE, Bench, spec
 
 NEAR = (HERE[0] + 0.01, HERE[1])
@@ -30,11 +34,17 @@ def market(preset: str = "plain", **limits: int) -> Bench:
 
 def set_limits(bench: Bench, client_id: str, *, reset: bool = False, **limits: int) -> None:
     wanted = policy_pb.ClientLimits(**limits)
-    bench.do(commands.SetClientLimits(operator_id="olu", reason="r", client_id=client_id, limits=wanted, reset=reset))
+    bench.do(
+        Command(
+            SetClientLimitsRequest(
+                operator_id="olu", reason="r", client_id=client_id, limits=wanted, reset_limits=reset
+            )
+        )
+    )
 
 
 def cancel(bench: Bench, job_id: str) -> None:
-    bench.do(commands.CancelJob(job_id=job_id, client_id=bench.job(job_id).client_id))
+    bench.do(Command(CancelJobRequest(job_id=job_id, client_id=bench.job(job_id).client_id)))
 
 
 def accept_all(bench: Bench) -> list[str]:
@@ -77,7 +87,7 @@ def _placed(**more: Any) -> Callable[[Bench, str, str], object]:
 FREE_ACTIONS: dict[str, Callable[[Bench, str, str], object]] = {
     "cancelled": _cancelled,
     "replaced": _replaced,
-    "quoted": lambda bench, job_id, who: bench.do(commands.QuoteJob(job_id=job_id, client_id=who, spec=spec())),
+    "quoted": lambda bench, job_id, who: bench.do(Command(QuoteJobRequest(client_id=who, spec=spec()), item_id=job_id)),
     "scheduled": lambda bench, job_id, who: bench.place(job_id, who, pickup_after=timestamp(bench.now + 9000 * SECOND)),
     "unknown skill": _placed(skills=["juggling"]),
     "too many riders": _placed(load=types_pb.Load(persons=50)),
@@ -144,7 +154,7 @@ def test_a_courier_who_is_offline_only_during_ticks_remains_supply() -> None:
     for _ in range(2):
         for _ in range(3):
             bench.online()
-            bench.do(commands.GoOffline(courier_id="bo"))
+            bench.do(Command(GoOfflineRequest(courier_id="bo")))
         restored(bench)
         assert counts(bench) == (0, 1)
     assert counts(bench) == (0, 0)
@@ -204,12 +214,12 @@ def test_a_new_shop_gets_every_courier_whom_nobody_else_needs() -> None:
 
 def test_every_way_to_place_a_job_meets_the_limit_until_an_operator_raises_it() -> None:
     bench = market(open_jobs=2)
-    bench.do(commands.QuoteJob(job_id="quote", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
     bench.place("now")
     bench.place("later", pickup_after=timestamp(bench.now + 9000 * SECOND))
     restored(bench)
-    accept = commands.AcceptQuote(quote_id="quote", client_id="ann")
-    for command in (commands.PlaceJob(job_id="third", client_id="ann", spec=spec()), accept):
+    accept = Command(PlaceJobRequest(quote_id="quote", client_id="ann"))
+    for command in (Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="third"), accept):
         with pytest.raises(ClientLimitReached, match="limit open_jobs of ann") as refused:
             bench.do(command)
         assert (refused.value.reason, refused.value.metadata["limit"]) == ("TOO_MANY_OPEN_JOBS", "2")
@@ -228,7 +238,9 @@ def test_every_way_to_place_a_job_meets_the_limit_until_an_operator_raises_it() 
 
 def test_quotes_are_limited_until_they_expire() -> None:
     bench = market(open_quotes=1)
-    first, second = (commands.QuoteJob(job_id=name, client_id="ann", spec=spec()) for name in ("first", "second"))
+    first, second = (
+        Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id=name) for name in ("first", "second")
+    )
     bench.do(first)
     with pytest.raises(ClientLimitReached, match="1 open quote:"):
         bench.do(second)
@@ -241,9 +253,9 @@ def test_series_that_are_due_together_meet_the_limit_and_record_why() -> None:
     first_us = bench.now + 2 * 86_400 * SECOND
     wanted = {"client_id": "ann", "spec": spec(pickup_after=timestamp(first_us)), "recurrence": DAILY}
     for name in ("a", "b"):
-        bench.do(commands.CreateSeries(series_id=name, **wanted))
+        bench.do(Command(CreateSeriesRequest(**wanted), item_id=name))
     with pytest.raises(WrongState, match="limit series of ann"):
-        bench.do(commands.CreateSeries(series_id="c", **wanted))
+        bench.do(Command(CreateSeriesRequest(**wanted), item_id="c"))
     continued = [event.series_continued for event in bench.wait(86_400) if event.HasField("series_continued")]
     assert [bool(one.job_id) for one in continued] == [True, False]
     assert "limit of 1 open job" in continued[1].series.missed[0].reason

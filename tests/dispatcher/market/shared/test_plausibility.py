@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, NotYours
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
@@ -22,10 +23,12 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from ratings.standing import Level
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.streams.messages import messages
-from tests.support.kit import HERE, Bench, LatLng
+from tests.support.kit import HERE, Bench, LatLng, Phone
 
 # 4.7 km from HERE.
 FAR = (40.792, -73.98)
@@ -36,7 +39,7 @@ def report(bench: Bench, step: str, job_id: str = "job", at: LatLng | None = Non
     """Report a step. ``at``: the last position of the courier's phone, some time ago."""
     seen = None if at is None else commands.SeenAt(*at, bench.now - round(seconds_ago * SECOND))
     progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-    bench.do(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen))
+    bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)))
 
 
 def flags(bench: Bench) -> list[events_pb.ProgressFlagged]:
@@ -83,7 +86,9 @@ def test_a_late_report_is_checked_at_the_time_of_its_step() -> None:
         progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_COMPLETED)
         progress.occurred_time.CopyFrom(timestamp(bench.now - seconds * SECOND))
         seen = commands.SeenAt(*HERE, bench.now)
-        events = bench.market.decide(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen), bench.now)
+        events = bench.market.decide(
+            Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)), bench.now
+        )
         found = [event.progress_flagged.flag for event in events if event.HasField("progress_flagged")]
         assert [{CHECKS[fact.check] for fact in flag.facts} for flag in found] == expected
 
@@ -172,11 +177,13 @@ def test_the_courier_is_notified_and_can_add_a_statement() -> None:
     decision = explain(event, key.decision_id, "bo", queries.policy(bench.market))
     assert (decision.kind, decision.decider) == (pb.DECISION_KIND_FLAG, pb.DECIDER_RULE)
     assert {given.name for given in decision.inputs} >= {"stop_distance", "speed", "speed.elapsed"}
-    bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="I pressed the button too late."))
+    bench.do(
+        Command(commands.ContestDecision(person_id="bo", decision=decision, statement="I pressed the button too late."))
+    )
     (review,) = queries.reviews(bench.market).values()
     assert review.statement.endswith("I pressed the button too late.")
     with pytest.raises(DispatchError, match="statement: is too long"):
-        bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="x" * 20_000))
+        bench.do(Command(commands.ContestDecision(person_id="bo", decision=decision, statement="x" * 20_000)))
 
 
 @pytest.mark.parametrize("outcome", [pb.REVIEW_OUTCOME_UPHELD, pb.REVIEW_OUTCOME_OVERTURNED])
@@ -185,7 +192,7 @@ def test_no_answer_to_a_flag_changes_an_account_by_itself(outcome) -> None:
     report(bench, "PICKED_UP", at=HERE)
     report(bench, "COMPLETED", at=HERE)
     (review_id,) = queries.reviews(bench.market)
-    bench.do(commands.ClaimReview(reviewer_id="rae", review_id=review_id))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="rae", review_id=review_id)))
     with pytest.raises(DispatchError):
         decide(bench, review_id, outcome, level=policy_pb.STANDING_LEVEL_RESTRICTED)
     decide(bench, review_id, outcome)
@@ -195,8 +202,10 @@ def test_no_answer_to_a_flag_changes_an_account_by_itself(outcome) -> None:
 
 
 def decide(bench: Bench, review_id: str, outcome: pb.ReviewOutcome, **more: object) -> None:
-    command = commands.DecideReview(
-        reviewer_id="rae", review_id=review_id, outcome=outcome, reason="The phone had no signal there.", **more
+    command = Command(
+        DecideReviewRequest(
+            reviewer_id="rae", review_id=review_id, outcome=outcome, reason="The phone had no signal there.", **more
+        )
     )
     bench.do(command)
 
@@ -212,7 +221,7 @@ def test_a_courier_has_at_most_one_open_review_of_flags() -> None:
     assert [flag.review_id for flag in flags(bench)] == list(queries.reviews(bench.market)) * 7
     last = [event for event in bench.log if event.HasField("progress_flagged")][-1]
     decision = explain(last, last.progress_flagged.decision_id, "bo", queries.policy(bench.market))
-    bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="The map was wrong."))
+    bench.do(Command(commands.ContestDecision(person_id="bo", decision=decision, statement="The map was wrong.")))
     (review,) = queries.reviews(bench.market).values()
     assert review.statement.endswith("The map was wrong.")
 
@@ -231,8 +240,8 @@ def test_the_reviewer_reads_every_flag_and_is_involved_in_none_of_the_jobs() -> 
     assert "Job second was reported" in review.statement
     for client in ("ann", "ben"):
         with pytest.raises(NotYours, match="in which you were involved"):
-            bench.do(commands.ClaimReview(reviewer_id=client, review_id=review.review_id))
-    bench.do(commands.ClaimReview(reviewer_id="rae", review_id=review.review_id))
+            bench.do(Command(ClaimReviewRequest(reviewer_id=client, review_id=review.review_id)))
+    bench.do(Command(ClaimReviewRequest(reviewer_id="rae", review_id=review.review_id)))
 
 
 def test_a_flag_that_does_not_fit_into_a_review_opens_the_next_one(monkeypatch) -> None:

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
@@ -23,10 +24,11 @@ from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
+from gig.v1.courier_service_pb2 import SetDestinationRequest
 from services.calls.caller import CLIENT
 from services.worker.host.responses import Recipient, finish
 from tests.sizes import costly
-from tests.support.kit import THERE, Bench, LatLng, north, place_at
+from tests.support.kit import THERE, Bench, LatLng, Phone, intervention, north, place_at
 from tests.support.market.changes import accept, answer, dropoff, quote
 from tests.support.market.operations import AGREED, BY
 from tests.support.market.operations import to as assignment
@@ -71,8 +73,16 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
         seen, place = commands.SeenAt(*home, bench.now), place_at(pickup)
         place.label = f"door {number}"
         if who == "operator":
-            by = {"operator_id": "olu", "reason": "wrong address", "job_id": "job", "accept_late": True}
-            bench.do(commands.ChangeStop(stop=job_pb2.STOP_KIND_PICKUP, place=place, seen=seen, **by))
+            by = {"operator_id": "olu", "reason": "wrong address"}
+            bench.do(
+                intervention(
+                    "change_stop",
+                    "job",
+                    change={"stop": job_pb2.STOP_KIND_PICKUP, "place": place, "accept_late": True},
+                    live=Phone(seen),
+                    **by,
+                )
+            )
         else:
             to = latest_s and dropoff(THERE, before=timestamp(bench.now + latest_s * SECOND))
             change = quote(bench, to=to, pickup=pb.Pickup(place=place), seen=seen)
@@ -101,7 +111,7 @@ def test_why_a_job_waits_does_not_reveal_a_destination() -> None:
     def explanations(home: LatLng, *, for_client: bool) -> list[str]:
         bench = Bench()
         bench.online()
-        bench.do(commands.SetDestination(courier_id="bo", destination=place_at(home).position))
+        bench.do(Command(SetDestinationRequest(courier_id="bo", destination=place_at(home).position)))
         jobs = [bench.place(str(metres), dropoff=north(-metres)).job_id for metres in range(500, 4000, 500)]
         asked = PositionDelta.none(), bench.now
         return [bench.market.explain_wait(job_id, *asked, for_client=for_client).sentence for job_id in jobs]
@@ -138,10 +148,9 @@ def test_a_handover_near_the_couriers_home_needs_a_meeting_place() -> None:
     Bench.online(bench, "cy")
     asked = {
         **BY,
-        "job_id": "job",
         "assignment": assignment("cy", AGREED),
-        "seen": commands.SeenAt(*bench.at, bench.now),
+        "live": Phone(commands.SeenAt(*bench.at, bench.now)),
     }
     with pytest.raises(InvalidField, match="name a meeting place"):
-        bench.do(commands.HandOverJob(**asked))
-    bench.do(commands.HandOverJob(**asked, place=place_at(north(-900))))
+        bench.do(intervention("hand_over_job", "job", **asked))
+    bench.do(intervention("hand_over_job", "job", handover_place=place_at(north(-900)), **asked))

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import HOUR_US, SECOND, micros, timestamp
 from dispatcher.market import Market
 from dispatcher.market.state.arrivals import Arrivals, Order
@@ -16,6 +16,7 @@ from dispatcher.measures.catalogue.automation.etas import promise_hit_rate
 from dispatcher.measures.report import reading_of
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteChangeRequest, QuoteJobRequest
 from tests.support.kit import HERE, Bench, north, spec
 from tests.support.market.changes import accept
 
@@ -52,12 +53,12 @@ def test_promises_hold_as_published_through_a_rush_and_a_slow_place_is_learned(p
 
 def test_a_job_gets_the_promise_of_its_quote() -> None:
     bench = rides()
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec()))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
     quoted = bench.log[-1].job_quoted.job.arrival
     assert bench.now < micros(quoted.early_time) < micros(quoted.median_time) < micros(quoted.late_time)
     assert (quoted.promise_time, quoted.probability) == (quoted.late_time, 0.9)
     bench.wait(50)
-    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     assert (bench.job().arrival, bench.job().promise_time) == (quoted, quoted.promise_time)
 
 
@@ -85,7 +86,7 @@ def test_punctual_rides_shorten_the_promise_but_leave_time_for_pooling(sharing: 
     bench = Bench(chosen)
     bench.online()
     trip_s = bench.place("first").trip_duration.seconds
-    bench.do(commands.CancelJob(job_id="first", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="first", client_id="ann")))
     for number in range(40):
         bench.serve(f"job-{number}", trip_s=trip_s)
     spare_s = (micros(bench.place().promise_time) - bench.now) / SECOND - trip_s
@@ -108,7 +109,7 @@ def test_a_postponed_job_takes_its_estimate_and_its_promise_along() -> None:
     bench = rides()
     before = micros(bench.place().arrival.median_time)
     pickup = pb.Pickup(after=timestamp(bench.now + 5 * HOUR_US))
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=None, pickup=pickup))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
     job = accept(bench, bench.job().change)
     assert micros(job.arrival.median_time) == before + 5 * HOUR_US
     assert job.promise_time == job.arrival.promise_time
@@ -127,7 +128,7 @@ def test_a_restored_market_estimates_the_same() -> None:
 def test_a_cancelled_job_teaches_nothing() -> None:
     bench = rides()
     bench.place()
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     assert bench.place("next").arrival == rides().place().arrival
 
 

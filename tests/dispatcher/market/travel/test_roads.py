@@ -7,7 +7,7 @@ from math import inf
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.messages import contained_at
 from dispatcher.core.times import SECOND, micros, timestamp
@@ -18,7 +18,8 @@ from geo.travel.roads.model import Roads, Route, RouteQuery
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import Dropoff
+from gig.v1.job_service_pb2 import ChangeJobRequest, Dropoff, PlaceJobRequest, QuoteChangeRequest, QuoteJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from gig.v1.transparency_service_pb2 import PLAUSIBILITY_CHECK_DURATION, ImplausibleFact
 from tests.support.kit import HERE, SECRET, Bench, LatLng, north, place_at, spec, stop
 from tests.support.market.offers import why
@@ -155,14 +156,14 @@ def test_a_trip_that_no_round_could_plan_is_refused_whatever_the_router_says() -
 def test_a_quote_of_the_table_holds_when_the_router_is_back(later: Route) -> None:
     routes: dict[RouteQuery, Route] = {}
     bench = city(routes=routes)
-    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(dropoff=ACROSS)))
+    bench.do(Command(QuoteJobRequest(client_id="ann", spec=spec(dropoff=ACROSS)), item_id="job"))
     fare, routes[TO_THE_OTHER_BANK] = bench.job().fare.total.minor_units, later
-    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    bench.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     assert (bench.state(), bench.job().fare.total.minor_units) == ("QUEUED", fare)
 
 
 def quote_dropoff(bench: Bench, place: LatLng) -> job_pb.JobChange:
-    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=Dropoff(place=place_at(place))))
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=Dropoff(place=place_at(place)))))
     return bench.job().change
 
 
@@ -177,7 +178,7 @@ def test_the_price_of_a_change_holds_when_the_router_fails_or_is_back(is_up_firs
     quoted = change.after.fare.total.minor_units
     routes.clear()
     routes.update({} if is_up_first else answers)
-    bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+    bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
     assert bench.job().fare.total.minor_units == quoted
 
 
@@ -258,4 +259,4 @@ def test_a_log_without_its_legs_is_read_but_served_only_with_the_roads_of_its_po
         market.resuming(bench.now, secret=SECRET)
     chosen.travel.roads.network = "atlantis"
     with pytest.raises(PolicyError, match=r"no road network 'atlantis' is loaded here \(loaded: river\)"):
-        bench.do(commands.SetPolicy(policy=chosen, operator_id="op"))
+        bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="op")))

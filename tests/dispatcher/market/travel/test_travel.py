@@ -8,12 +8,15 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.market import Market
 from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.state.travel_models import travel_model
 from gig.v1 import courier_service_pb2 as courier_pb
-from tests.support.kit import HERE, THERE, Bench
+from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from tests.support.kit import HERE, THERE, Bench, Phone
 
 FAR = (40.84, -73.93)
 
@@ -29,7 +32,7 @@ def test_a_trip_with_an_implausible_report_is_not_extracted(implausible) -> None
         flagged.wait(300)
         seen = commands.SeenAt(*(FAR if step == implausible else stop), flagged.now)
         progress = courier_pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
-        flagged.do(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen))
+        flagged.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)))
         assert Market.restore(flagged.market.snapshot()).snapshot() == flagged.market.snapshot()
         assert Market.replay(flagged.log).snapshot() == flagged.market.snapshot()
         # The next step is decided by a market that has just been restored.
@@ -63,7 +66,7 @@ def test_a_road_network_that_is_not_loaded_is_refused_by_name() -> None:
     chosen = policy.load("plain")
     chosen.travel.roads.network = "atlantis"
     with pytest.raises(PolicyError, match="no road network 'atlantis' is loaded here"):
-        bench.do(commands.SetPolicy(policy=chosen, operator_id="op"))
+        bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="op")))
 
 
 def test_speed_factors_change_the_times_of_a_road_network() -> None:

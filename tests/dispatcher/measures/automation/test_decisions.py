@@ -6,12 +6,13 @@ from collections import Counter
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.automation.decisions import automation_rate, decisions, explanation_coverage
 from dispatcher.measures.report import reading_of
-from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.rating_service_pb2 import RateJobRequest
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import Bench
 from tests.support.market import changes
@@ -58,7 +59,7 @@ def test_a_rating_without_its_decision_lowers_the_coverage() -> None:
     bench = Bench()
     bench.online()
     bench.serve()
-    bench.do(commands.RateJob(rating=rating_pb.Rating(job_id="job", rater=1, rater_id="ann", stars=5)))
+    bench.do(Command(RateJobRequest(job_id="job", rater=1, rater_id="ann", stars=5)))
     assert explanation_coverage(reading_of(bench.log)) == 1.0
     bench.log[-1].job_rated.rating.ClearField("decision_id")
     assert explanation_coverage(reading_of(bench.log)) == pytest.approx(2 / 3)
@@ -82,7 +83,7 @@ def test_a_reservation_its_outcome_and_a_cancellation_are_decisions(confirms: bo
     if confirms:
         confirm(bench)
     until_pickup(bench, 10 * MINUTE)
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     reading = reading_of(bench.log)
     assert decisions(reading) == {"offer/solver": 1, "offer/rule": 1, "price/rule": 2}
     assert explanation_coverage(reading) == 1.0

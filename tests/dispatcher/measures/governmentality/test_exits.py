@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US
 from dispatcher.measures.catalogue.governmentality.exits import exits
 from dispatcher.measures.report import reading_of
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import Bench
 
 
@@ -16,7 +17,7 @@ def work_an_hour(bench: Bench, *names: str) -> None:
         bench.online(name)
     bench.wait(3600)
     for name in names:
-        bench.do(commands.GoOffline(courier_id=name))
+        bench.do(Command(GoOfflineRequest(courier_id=name)))
 
 
 def test_a_courier_not_seen_for_28_days_has_left_and_one_who_came_back_has_not() -> None:

@@ -8,11 +8,13 @@ import numpy as np
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import queries
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.catalogue.governmentality.unpaid_command import displaced_risk, unpaid_commanded_time
 from dispatcher.measures.records.couriers import TimeSpent
+from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.dispatcher.measures.recomputed import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING, Day
 from tests.support.kit import HERE, Bench
 
@@ -52,7 +54,7 @@ def test_waiting_in_a_queue_is_commanded_time() -> None:
     bench = Bench(zones=json.dumps({"type": "FeatureCollection", "features": [zone]}))
     bench.online("bo")
     number = queries.courier_number(bench.market, "bo")
-    bench.do(commands.ObserveQueues(numbers=np.array([number]), zones=np.array([0])))
+    bench.do(Command(commands.ObserveQueues(numbers=np.array([number]), zones=np.array([0]))))
     bench.wait(300)
     assert time_of_bo(bench).commanded_us == 300 * SECOND
 
@@ -69,6 +71,6 @@ def test_driving_to_a_job_whose_cancellation_pays_is_paid() -> None:
     bench = Bench()
     bench.assign()
     bench.wait(200)
-    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     assert bench.log[-1].job_cancelled.postings.legs
     assert time_of_bo(bench).unpaid_driving_us == 0

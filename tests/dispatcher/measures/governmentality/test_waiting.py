@@ -5,11 +5,12 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.waiting import idle_periods, long_days
 from dispatcher.measures.report import reading_of
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.dispatcher.measures.recomputed import WAITING, Day
 from tests.support.kit import Bench
 
@@ -37,5 +38,5 @@ def test_a_long_shift_is_counted_when_it_ends() -> None:
     bench.online("bo")
     bench.wait(11 * 3600)
     assert long_days(reading_of(bench.log)) == {"8h": 0, "10h": 0, "12h": 0}
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert long_days(reading_of(bench.log)) == {"8h": 1, "10h": 1, "12h": 0}

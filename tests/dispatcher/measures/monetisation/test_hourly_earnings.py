@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import HOUR_US, WEEK_US
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.accumulators import HOURLY_EDGES
@@ -17,6 +17,7 @@ from dispatcher.measures.catalogue.monetisation.hourly_earnings import (
     hourly_earnings_online,
     hourly_edges,
 )
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import Bench
 
@@ -39,7 +40,7 @@ def test_an_ended_week_is_counted_once_for_each_courier() -> None:
     bench.online("eve")
     bench.wait(60)
     for name in ("bo", "eve"):
-        bench.do(commands.GoOffline(courier_id=name))
+        bench.do(Command(GoOfflineRequest(courier_id=name)))
     bench.now += WEEK_US
     bench.online("flo")
     for event in bench.log:

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.pay_service_pb2 import AddTipRequest
 from load_tests.research.simulation.busy_market import START_US, BusyMarket
-from tests.support.kit import HERE, THERE, Bench, stop
+from tests.support.kit import HERE, THERE, Bench, intervention, stop
 
 DAY_S = 86_400
 FAR = (40.80, -73.95)
@@ -46,7 +49,7 @@ def plain_shifts(floors: policy_pb.PayFloor) -> Bench:
             bench.wait(900)
             pickup, dropoff = (THERE, HERE) if number else (HERE, THERE)
             drive(bench, f"job-{day}-{number}", trip_s, pickup=pickup, dropoff=dropoff)
-        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
         bench.wait(DAY_S)
     bench.wait(14 * DAY_S)
     return bench
@@ -67,7 +70,7 @@ def varied_weeks() -> list[events_pb.Event]:
     bench.online(at=FAR)
     offer(bench, "withdrawn", pickup=FAR)
     bench.wait(20)
-    bench.do(commands.CancelJob(job_id="withdrawn", client_id="client-of-withdrawn"))
+    bench.do(Command(CancelJobRequest(job_id="withdrawn", client_id="client-of-withdrawn")))
     bench.wait(4 * DAY_S + 0.123)
     bench.answer(offer(bench, "running", pickup=FAR))
     bench.wait(50)
@@ -87,16 +90,18 @@ def _unfinished_jobs(bench: Bench) -> None:
             bench.wait(100)
         if job_id == "released":
             bench.progress("FAILED", job_id)
-        bench.do(commands.CancelJob(job_id=job_id, client_id=f"client-of-{job_id}"))
+        bench.do(Command(CancelJobRequest(job_id=job_id, client_id=f"client-of-{job_id}")))
     bench.answer(offer(bench, "late"))
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         bench.wait(400.001)
         bench.progress(step, "late", occurred_time=timestamp(bench.now - 45 * SECOND))
-    bench.do(commands.AddTip(client_id="client-of-late", job_id="late", minor_units=333))
-    rating = rating_pb.Rating(job_id="late", rater_id="client-of-late", rater="ACTOR_CLIENT", stars=4, comment="secret")
-    bench.do(commands.RateJob(rating=rating))
+    bench.do(Command(AddTipRequest(client_id="client-of-late", job_id="late", minor_units=333)))
+    rating = rating_pb.RateJobRequest(
+        job_id="late", rater_id="client-of-late", rater="ACTOR_CLIENT", stars=4, comment="secret"
+    )
+    bench.do(Command(rating))
     bench.wait(3 * 3600)
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
 
 
 def _bundle_and_stops(bench: Bench) -> None:
@@ -109,5 +114,5 @@ def _bundle_and_stops(bench: Bench) -> None:
     for step, number in (("ARRIVED", 0), ("PICKED_UP", 0), ("ARRIVED", 1), ("COMPLETED", 1), ("COMPLETED", 0)):
         bench.wait(300)
         bench.progress(step, "stops", stop=number)
-    bench.do(commands.AdjustPay(operator_id="olga", reason="a detour", courier_id="bo", minor_units=150))
-    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.do(intervention("adjust_pay", "bo", operator_id="olga", reason="a detour", adjustment={"minor_units": 150}))
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))

@@ -16,7 +16,7 @@ import jsonschema
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import micros
 from dispatcher.log.store import LogStore
 from dispatcher.measures import CATALOGUE
@@ -27,6 +27,7 @@ from dispatcher.measures.recording.handlers import RECORDING
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
 from services.analysis.archives.pages.content import report_document
 from services.analysis.archives.pay_check.check import check_pay
 from services.analysis.archives.reading.archive import read_archive
@@ -42,7 +43,7 @@ from services.worker.privacy.work_log import BODY_FIELDS
 from tests.services.analysis.archives import histories
 from tests.support.broken import HandClock
 from tests.support.hosting import market_host
-from tests.support.kit import Bench, place_at
+from tests.support.kit import Bench, intervention, place_at
 from tests.support.market.operations import AGREED, BY, restrict, to
 
 markets = count()
@@ -100,7 +101,11 @@ def handed_over() -> list[events_pb.Event]:
     bench.progress("PICKED_UP")
     bench.wait(300)
     bench.online("cy")
-    bench.do(commands.HandOverJob(**BY, job_id="job", assignment=to("cy", AGREED), place=place_at((40.755, -73.97))))
+    bench.do(
+        intervention(
+            "hand_over_job", "job", assignment=to("cy", AGREED), handover_place=place_at((40.755, -73.97)), **BY
+        )
+    )
     bench.wait(400)
     bench.progress("COMPLETED", courier_id="cy")
     return bench.log
@@ -157,7 +162,7 @@ async def test_the_take_rate_and_the_lockouts_are_those_of_a_market_with_one_cou
     restrict(bench, notice_s=600)
     bench.wait(7200)
     bench.online("other")
-    bench.do(commands.GoOffline(courier_id="other"))
+    bench.do(Command(GoOfflineRequest(courier_id="other")))
     answers = (await answers_of(pool, bench.log))[0]
     report = report_of(read_archive(answers.archive, ReadOptions())[0], ReportOptions())
     assert report.measure("take_rate").value == answers.of_market["take_rate"]["all"] != 0

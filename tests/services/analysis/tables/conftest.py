@@ -7,7 +7,6 @@ from pathlib import Path
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.files import open_log, write_event
 from dispatcher.log.store import open_pool
@@ -18,7 +17,7 @@ from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery.restoring import restore
 from tests.dispatcher.market.reviews.helpers import contest, decide, decision_of
 from tests.services.analysis.tables.reading import written
-from tests.support.kit import Bench, stop
+from tests.support.kit import Bench, intervention, stop
 
 MARKET = "busy"
 
@@ -28,12 +27,14 @@ def busy_log() -> list[events_pb.Event]:
     """Return the log of a busy hour, in which an operator has intervened and a reviewer has decided."""
     market = Bench.after(BusyMarket(couriers=40, jobs_an_hour=700, hours=0.6).run())
     waiting = queries.waiting_jobs(market.market)[0]
-    market.do(commands.CancelJobByOperator(operator_id="olu", reason="the shop has closed", job_id=waiting))
-    market.do(commands.SendNotice(operator_id="olu", reason="storm", courier_id="courier-1", notice="Stay safe"))
+    market.do(intervention("cancel_job", waiting, operator_id="olu", reason="the shop has closed"))
+    market.do(intervention("send_notice", "courier-1", operator_id="olu", reason="storm", notice="Stay safe"))
     paid = next(job for job in queries.jobs(market.market).values() if job.money.fare_minor_units)
-    market.do(commands.Refund(operator_id="olu", reason="late", job_id=paid.job_id))
-    adjustment = {"courier_id": paid.courier_id, "job_id": paid.job_id, "minor_units": 500}
-    market.do(commands.AdjustPay(operator_id="olu", reason="the app was down", **adjustment))
+    market.do(intervention("refund", paid.job_id, operator_id="olu", reason="late"))
+    adjustment = {"job_id": paid.job_id, "minor_units": 500}
+    market.do(
+        intervention("adjust_pay", paid.courier_id, operator_id="olu", reason="the app was down", adjustment=adjustment)
+    )
     serve_stops(market)
     ratings = (event.job_rated.rating for event in market.log if event.HasField("job_rated"))
     rating = next(one for one in ratings if one.stars == 4 and one.rated_id.startswith("courier-"))

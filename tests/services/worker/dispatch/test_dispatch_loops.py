@@ -11,10 +11,12 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
+from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch import loops
 from services.worker.dispatch.loops import Dispatch
@@ -51,7 +53,7 @@ async def go_online(host: MarketHost, courier_id: str) -> None:
     online = courier_pb.GoOnline(
         profile=courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR), position=place_at(HERE).position
     )
-    await host.served.submit(commands.GoOnline(courier_id=courier_id, online=online), lambda _market: None)
+    await host.served.submit(Command(GoOnlineRequest(courier_id=courier_id, online=online)), lambda _market: None)
 
 
 @pytest.mark.parametrize("name", ["plain", "city"])
@@ -70,7 +72,8 @@ async def test_a_job_that_wakes_an_idle_market_is_offered(serve) -> None:
         await go_online(host, "bo")
         with calls_of(host.memory.writer.add) as appended:
             await host.served.submit(
-                commands.PlaceJob(job_id="job", client_id="ann", spec=spec(HERE, (40.76, -73.97))), lambda _market: None
+                Command(PlaceJobRequest(client_id="ann", spec=spec(HERE, (40.76, -73.97))), item_id="job"),
+                lambda _market: None,
             )
             while queries.job(host.market, "job").state != job_pb2.JOB_STATE_OFFERED:
                 appended.clear()

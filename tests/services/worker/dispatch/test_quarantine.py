@@ -8,13 +8,14 @@ import logging
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.market import queries
-from dispatcher.market.engine.market import _DECIDERS
 from dispatcher.market.state.deadlines import Due
+from dispatcher.market.state.rules import RULES
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from geo.positions.live_index import LiveIndex
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.operations_service_pb2 import InterveneRequest
 from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import FIRST_BACK_OFF_S, LOG_AGAIN_AFTER_S, LONGEST_BACK_OFF_S, Failures, Loop
 from services.worker.positions import intake as locations
@@ -106,14 +107,14 @@ def test_every_kind_of_item_has_a_sentence() -> None:
 OF_NOBODY = (commands.CheckDue, commands.ObserveQueues, commands.CompleteErasure)
 
 
-@pytest.mark.parametrize("command", [kind for kind in _DECIDERS if kind not in OF_NOBODY])
-def test_every_command_of_a_person_names_its_author(command) -> None:
-    made = object.__new__(command)
-    for field in dataclasses.fields(command):
-        object.__setattr__(made, field.name, field.name)
-    if command is commands.RateJob:
-        object.__setattr__(made, "rating", rating_pb.Rating(rater_id="ann"))
-    assert commands.actor_of(made)
+@pytest.mark.parametrize("kind", [kind for kind in RULES if kind not in OF_NOBODY])
+def test_every_command_of_a_person_names_its_author(kind) -> None:
+    kind = InterveneRequest if isinstance(kind, int) else kind
+    if dataclasses.is_dataclass(kind):
+        request = kind(**{field.name: field.name for field in dataclasses.fields(kind)})
+    else:
+        request = kind(**{field.name: field.name for field in kind.DESCRIPTOR.fields if field.name.endswith("_id")})
+    assert Command(request).author
 
 
 @pytest.mark.parametrize("bad", [set(), {3}, {0, 4}, {0, 1, 2, 3, 4}])

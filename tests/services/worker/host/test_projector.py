@@ -10,12 +10,13 @@ from dataclasses import dataclass, field
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable, TablesBehind
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.store import LogStore
 from dispatcher.market import Market
 from gig.v1 import events_pb2 as events_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.worker.failures import Loop
 from services.worker.host import projector
 from services.worker.host.applied_event import AppliedEvent
@@ -237,8 +238,8 @@ async def test_a_crash_during_the_catch_up_loses_no_row(pool, market, limit, sta
 async def test_an_erasure_during_the_catch_up_leaves_the_name_in_no_row(pool, postgres, market, limit) -> None:
     host = market_host(pool, market)
     await host.start()
-    await host.served.submit(commands.PlaceJob(job_id="hers", client_id="erica", spec=spec()), Market.snapshot)
-    await host.served.submit(commands.CancelJob(job_id="hers", client_id="erica"), Market.snapshot)
+    await host.served.submit(Command(PlaceJobRequest(client_id="erica", spec=spec()), item_id="hers"), Market.snapshot)
+    await host.served.submit(Command(CancelJobRequest(job_id="hers", client_id="erica")), Market.snapshot)
     await host.save_snapshot()
     await host.abandon()
     async with hosted(pool, market) as host:

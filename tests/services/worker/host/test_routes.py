@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, MarketUnavailable, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
@@ -16,6 +16,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import series_pb2 as series_pb
+from gig.v1.job_service_pb2 import ChangeJobRequest, PlaceJobRequest, QuoteChangeRequest
+from gig.v1.series_pb2 import CreateSeriesRequest
 from services.worker.host.routes import Routes
 from services.worker.views.attention import rare_items
 from tests.support.broken import BrokenMarket, broken_market
@@ -28,7 +30,9 @@ DAY_S = 86_400
 
 
 async def place(market: BrokenMarket, job_id: str = "job", **more: object) -> job_pb.Job:
-    command = commands.PlaceJob(request=call_by("ann", job_id), job_id=job_id, client_id="ann", spec=spec(**more))
+    command = Command(
+        PlaceJobRequest(client_id="ann", spec=spec(**more)), item_id=job_id, identity=call_by("ann", job_id)
+    )
     return await market.host.served.submit(command, lambda market: queries.job(market, job_id))
 
 
@@ -88,7 +92,7 @@ async def test_the_router_prices_the_jobs_of_a_series(pool) -> None:
     async with valhalla() as (_, router), broken_market(pool, router=router) as market:
         first = spec(pickup_after=timestamp(market.clock.now() + 2 * DAY_S * SECOND))
         daily = series_pb.Recurrence(rule="FREQ=DAILY")
-        await market.do(commands.CreateSeries(series_id="run", client_id="ann", spec=first, recurrence=daily))
+        await market.do(Command(CreateSeriesRequest(client_id="ann", spec=first, recurrence=daily), item_id="run"))
         router.routes.clear()
         market.clock.wait(DAY_S + 1)
         await market.tick()
@@ -115,13 +119,13 @@ async def test_a_change_that_was_priced_without_the_router_marks_its_job(pool) -
         router.routes.clear()
         server.failure = "down"
         further = job_service_pb.Dropoff(place=place_at(north(100, 2_500)))
-        await market.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=further))
+        await market.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=further)))
         change = queries.job(market.host.market, "job").change
         with calls_of(router.servers[0]._mark_up) as is_back:
             server.failure = None
             router.servers[0]._failed.set()
             await is_back.wait()
-        await market.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+        await market.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
         assert queries.job(market.host.market, "job").trip_source == job_pb.TRIP_SOURCE_TABLE
 
 
@@ -130,7 +134,7 @@ async def test_a_change_never_costs_the_difference_between_the_router_and_the_ta
         assert (await place(market, dropoff=north(1_000))).trip_distance_metres == METRES
         server.failure = "down"
         nearer = job_service_pb.Dropoff(place=place_at(north(800)))
-        await market.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=nearer))
+        await market.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=nearer)))
         assert queries.job(market.host.market, "job").change.fare_difference_minor_units <= 0
 
 

@@ -6,10 +6,11 @@ import asyncio
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.store import LogReader, LogStore
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.job_service_pb2 import CancelJobRequest
 from services.worker.methods.no_offers import explain_no_offer
 from tests.support.hosting import hosted
 from tests.support.kit import Bench
@@ -40,14 +41,14 @@ async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, p
     for number in range(ROUNDS):
         bench.place(f"other-{number}", client_id=f"client-{number}")
         bench.round()
-        bench.do(commands.CancelJob(job_id=f"other-{number}", client_id=f"client-{number}", reason=""))
+        bench.do(Command(CancelJobRequest(job_id=f"other-{number}", client_id=f"client-{number}", reason="")))
     before_queue = bench.market.snapshot().SerializeToString()
     snapshot_at = bench.market.sequence
     if not cancelled:
         bench.wait(AHEAD_S)
         assert bench.state("booked") == "QUEUED"
         bench.round()
-    bench.do(commands.CancelJob(job_id="booked", client_id="ann", reason=""))
+    bench.do(Command(CancelJobRequest(job_id="booked", client_id="ann", reason="")))
 
     store = LogStore(pool, market_id)
     await store.acquire()

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.messages import descriptor_of, fields_below
 from dispatcher.core.redaction.people import NAMES_PEOPLE
@@ -16,11 +16,14 @@ from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import tracking_pb2 as pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
+from gig.v1.operations_service_pb2 import Assignment
 from gig.v1.transparency_service_pb2 import ASSIGNMENT_MODE_AGREED
 from services.worker.market_host import MarketHost
 from services.worker.methods.tracking import KEPT_US, Tracker, secret_of
 from tests.support.hosting import market_host
-from tests.support.kit import spec, stop
+from tests.support.kit import intervention, spec, stop
 from tests.support.stream import go_online
 
 HOME, SHOP, OTHER_DOOR, DOOR = (48.8012, 2.3012), (48.8234, 2.3234), (48.8334, 2.3334), (48.8434, 2.3434)
@@ -32,21 +35,23 @@ class Delivery:
     def __init__(self, host: MarketHost) -> None:
         self.host, self._tracker = host, Tracker(host.served, host.courier_views)
 
-    async def do(self, command: commands.Command) -> None:
+    async def do(self, command: Command) -> None:
         await self.host.served.submit(command, lambda _market: None)
 
     async def place(self, job_id: str = "job", **more: object) -> None:
         wanted = spec(SHOP, DOOR, kind=types_pb2.JOB_KIND_DELIVERY, **more)
-        await self.do(commands.PlaceJob(job_id=job_id, client_id="ann", spec=wanted))
+        await self.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id=job_id))
 
     async def pick_up(self) -> None:
-        await self.do(commands.GoOnline(courier_id="bo", online=go_online(HOME)))
-        agreed = commands.Assignment(courier_id="bo", mode=ASSIGNMENT_MODE_AGREED, evidence="by phone")
-        await self.do(commands.AssignJob(operator_id="olu", reason="a test", job_id="job", assignment=agreed))
+        await self.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(HOME))))
+        agreed = Assignment(courier_id="bo", mode=ASSIGNMENT_MODE_AGREED, evidence="by phone")
+        await self.do(intervention("assign_job", "job", operator_id="olu", reason="a test", assignment=agreed))
         await self.step(courier_pb.PROGRESS_STEP_PICKED_UP)
 
     async def step(self, step: courier_pb.ProgressStep, **more) -> None:
-        await self.do(commands.CompleteJob(operator_id="olu", reason="a test", job_id="job", step=step, **more))
+        await self.do(
+            intervention("complete_job", "job", operator_id="olu", reason="a test", completion={"step": step, **more})
+        )
 
     def wait(self, duration_us: int) -> None:
         self.host.clock.not_before(self.host.clock.now() + duration_us)
@@ -75,7 +80,7 @@ def test_the_view_has_no_field_for_money_a_person_s_id_or_a_list_of_stops() -> N
 async def test_the_key_of_one_job_opens_no_other(delivery) -> None:
     await delivery.place()
     await delivery.place("other")
-    await delivery.do(commands.QuoteJob(job_id="quote", client_id="ann", spec=spec(SHOP, DOOR)))
+    await delivery.do(Command(QuoteJobRequest(client_id="ann", spec=spec(SHOP, DOOR)), item_id="quote"))
     own = secret_of(delivery.host.market, "job")
     assert (await delivery.track(secret=own)).number == 1
     closed = (secret_of(delivery.host.market, job_id) for job_id in ("quote", "unknown"))

@@ -14,7 +14,7 @@ import asyncpg
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, Exhausted, NotFound, WrongState
 from dispatcher.log.projections import Rows
 from dispatcher.log.store import LogReader, open_pool
@@ -24,6 +24,16 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1.operations_service_pb2 import (
+    AdmitCourierRequest,
+    Assignment,
+    SetClientLimitsRequest,
+    SetClientTariffRequest,
+    SettleAccountRequest,
+)
+from gig.v1.oversight_service_pb2 import OpenReviewRequest
 from services.local.postgres import EmbeddedPostgres
 from services.worker.market_host import MarketHost
 from services.worker.privacy import erasures, log_rewriting
@@ -31,7 +41,7 @@ from services.worker.privacy.erasures import DAY_S, MAX_PER_DAY, Erasure, Erasur
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
 from tests.support.hosting import calls_of, market_host
-from tests.support.kit import HERE, call_by, place_at, spec
+from tests.support.kit import HERE, call_by, intervention, place_at, spec
 
 ERASE = "TransparencyService/EraseMyData"
 TABLES = (
@@ -121,7 +131,7 @@ async def lives(postgres: EmbeddedPostgres) -> AsyncIterator[Lives]:
 async def place(host: MarketHost, client: str, job_id: str) -> None:
     wanted = spec()
     wanted.pickup.label = f"the door of {client}"
-    command = commands.PlaceJob(request=call_by(client, job_id), job_id=job_id, client_id=client, spec=wanted)
+    command = Command(PlaceJobRequest(client_id=client, spec=wanted), item_id=job_id, identity=call_by(client, job_id))
     await host.served.submit(command, lambda _market: None)
 
 
@@ -129,10 +139,14 @@ async def leave_traces(host: MarketHost, person: str) -> None:
     """Leave data of a client and of a courier who are not active any more."""
     job_id = f"job-{len(queries.jobs(host.market))}"
     await place(host, person, job_id)
-    await host.served.submit(commands.CancelJob(job_id=job_id, client_id=person, reason="late"), lambda _market: None)
+    await host.served.submit(
+        Command(CancelJobRequest(job_id=job_id, client_id=person, reason="late")), lambda _market: None
+    )
     online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
-    await host.served.submit(commands.GoOnline(courier_id=person, online=online), lambda _market: None)
-    await host.served.submit(commands.GoOffline(courier_id=person, reason="tired"), lambda _market: None)
+    await host.served.submit(Command(GoOnlineRequest(courier_id=person, online=online)), lambda _market: None)
+    await host.served.submit(
+        Command(GoOfflineRequest(courier_id=person, offline={"reason": "tired"})), lambda _market: None
+    )
 
 
 async def folded(host: MarketHost) -> Market:
@@ -152,10 +166,10 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     raised = {"operator_id": "olu", "reason": "a shop", "limits": policy_pb.ClientLimits(open_jobs=500)}
     request = call_by("olu", "raise", method="OperationsService/SetClientLimits", role="operator")
     await host.served.submit(
-        commands.SetClientLimits(request=request, client_id=PERSON, **raised), lambda _market: None
+        Command(SetClientLimitsRequest(client_id=PERSON, **raised), identity=request), lambda _market: None
     )
     flat = (policy_pb.Tariff(kind="JOB_KIND_RIDE", base=450),)
-    tariff = commands.SetClientTariff(operator_id="olu", reason="a shop", client_id=PERSON, fares=flat)
+    tariff = Command(SetClientTariffRequest(operator_id="olu", reason="a shop", client_id=PERSON, fares=flat))
     await host.served.submit(tariff, lambda _market: None)
     await host.served.current_tables()
     await host.save_snapshot()
@@ -181,7 +195,9 @@ async def test_an_erasure_waits_for_an_open_account_also_across_a_restart(lives,
     host = await lives.begin(policy.changed(policy.load("plain"), "payments.on_account = true"))
     await leave_traces(host, PERSON)
     olu = {"operator_id": "olu", "reason": "as agreed"}
-    await host.served.submit(commands.AdjustPay(**olu, courier_id=PERSON, minor_units=9000), lambda _market: None)
+    await host.served.submit(
+        intervention("adjust_pay", PERSON, adjustment={"minor_units": 9000}, **olu), lambda _market: None
+    )
     waiting, sequence = await lives.erase(PERSON), host.market.sequence
     assert (waiting.pseudonym, "you are owed $90.00" in waiting.postponed.reason) == ("", True)
     assert await lives.erase(PERSON) == await lives.erase(PERSON, "another request") == waiting
@@ -192,7 +208,9 @@ async def test_an_erasure_waits_for_an_open_account_also_across_a_restart(lives,
     host = await lives.begin()
     for part in (4000, 5000):
         assert lives.erasures.continue_postponed() == []
-        settle = commands.SettleAccount(**olu, person_id=PERSON, reference="T-1", minor_units=part, release=release)
+        settle = Command(
+            SettleAccountRequest(person_id=PERSON, reference="T-1", minor_units=part, release=release, **olu)
+        )
         await host.served.submit(settle, lambda _market: None)
     lives.erasures.continue_postponed()
     erased = await lives.erase(PERSON)
@@ -219,15 +237,15 @@ async def test_nobody_acts_as_a_pseudonym_or_on_its_behalf(lives) -> None:
     await leave_traces(host, PERSON)
     name = (await lives.erase(PERSON)).pseudonym
     olu = {"operator_id": "olu", "reason": "by mistake"}
-    offer = commands.Assignment(courier_id=name, mode=transparency_pb.ASSIGNMENT_MODE_OFFER)
+    offer = Assignment(courier_id=name, mode=transparency_pb.ASSIGNMENT_MODE_OFFER)
     for command in (
-        commands.AdmitCourier(**olu, courier_id=name, documents=()),
-        commands.AdjustPay(**olu, courier_id=name, minor_units=100),
-        commands.SendNotice(**olu, courier_id=name, notice="Call us."),
-        commands.AssignJob(**olu, job_id="job", assignment=offer),
-        commands.OpenReview(operator_id="olu", subject_id=name, statement="late"),
-        commands.GoOnline(courier_id=name, online=courier_pb.GoOnline(position=place_at(HERE).position)),
-        commands.PlaceJob(job_id="new", client_id=name, spec=spec()),
+        Command(AdmitCourierRequest(courier_id=name, documents=(), **olu)),
+        intervention("adjust_pay", name, adjustment={"minor_units": 100}, **olu),
+        intervention("send_notice", name, notice="Call us.", **olu),
+        intervention("assign_job", "job", assignment=offer, **olu),
+        Command(OpenReviewRequest(operator_id="olu", subject_id=name, statement="late")),
+        Command(GoOnlineRequest(courier_id=name, online=courier_pb.GoOnline(position=place_at(HERE).position))),
+        Command(PlaceJobRequest(client_id=name, spec=spec()), item_id="new"),
     ):
         with pytest.raises(WrongState, match="pseudonym of an erased person") as refused:
             await host.served.submit(command, lambda _market: None)
@@ -240,13 +258,17 @@ async def test_a_person_who_returns_can_use_former_request_ids_for_other_calls(l
     first = await lives.erase(PERSON)
     for number in (1, 2):
         host = lives.hosts[-1]
-        again_placed = commands.PlaceJob(
-            request=call_by(PERSON, "job-0", digest=1 + number), job_id=f"again-{number}", client_id=PERSON, spec=spec()
+        again_placed = Command(
+            PlaceJobRequest(client_id=PERSON, spec=spec()),
+            item_id=f"again-{number}",
+            identity=call_by(PERSON, "job-0", digest=1 + number),
         )
         await host.served.submit(again_placed, lambda _market: None)
         with pytest.raises(WrongState, match="in progress"):
             await lives.erase(PERSON)
-        await host.served.submit(commands.CancelJob(job_id=f"again-{number}", client_id=PERSON), lambda _market: None)
+        await host.served.submit(
+            Command(CancelJobRequest(job_id=f"again-{number}", client_id=PERSON)), lambda _market: None
+        )
         again = await lives.erase(PERSON)
         assert again.pseudonym != first.pseudonym
         assert await lives.erase(PERSON) == again
@@ -429,7 +451,7 @@ async def test_a_person_with_work_in_progress_cannot_be_erased(lives) -> None:
     await place(host, PERSON, "live")
     with pytest.raises(WrongState):
         await lives.erase(PERSON)
-    await host.served.submit(commands.CancelJob(job_id="live", client_id=PERSON), lambda _market: None)
+    await host.served.submit(Command(CancelJobRequest(job_id="live", client_id=PERSON)), lambda _market: None)
     assert (await lives.erase(PERSON)).events > 0
 
 

@@ -12,6 +12,7 @@ import pytest
 from google.protobuf.duration_pb2 import Duration
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import micros
 from dispatcher.log.privacy.retention import apply_retention
 from dispatcher.log.sql import query
@@ -20,6 +21,7 @@ from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.runtime.tasks import end_tasks
 from services.worker.failures import Failures
 from services.worker.market_host import MarketHost
@@ -41,8 +43,8 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 
 
 async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> None:
-    request = commands.Request("client", client_id, "PlaceJob", (job_id,), 1)
-    command = commands.PlaceJob(request=request, job_id=job_id, client_id=client_id, spec=spec())
+    request = commands.Identity("client", client_id, "PlaceJob", (job_id,), 1)
+    command = Command(PlaceJobRequest(client_id=client_id, spec=spec()), item_id=job_id, identity=request)
     await host.served.submit(command, lambda _market: None)
 
 
@@ -122,7 +124,9 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     leader, follower = (market_host(pool, market_id) for _ in range(2))
     await leader.start()
     await place(leader, "job", PERSON)
-    await leader.served.submit(commands.CancelJob(job_id="job", client_id=PERSON, reason="late"), lambda _market: None)
+    await leader.served.submit(
+        Command(CancelJobRequest(job_id="job", client_id=PERSON, reason="late")), lambda _market: None
+    )
     await follower.follow()
     assert follower._standby is not None
     earlier = follower._standby.copy

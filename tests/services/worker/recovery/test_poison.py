@@ -10,13 +10,14 @@ from typing import Any
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.verification import verify_log
 from dispatcher.market import queries
 from dispatcher.market.engine import apply as engine
-from dispatcher.market.engine import market
+from dispatcher.market.state.rules import RULES
 from gig.v1 import job_pb2
+from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.calls import errors
 from services.worker.market_host import MarketHost
 from tests.support.hosting import hosted, until_accepting
@@ -33,7 +34,9 @@ async def host(pool: asyncpg.Pool) -> AsyncIterator[MarketHost]:
 
 
 async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> job_pb2.Job:
-    command = commands.PlaceJob(request=call_by(client_id, job_id), job_id=job_id, client_id=client_id, spec=spec())
+    command = Command(
+        PlaceJobRequest(client_id=client_id, spec=spec()), item_id=job_id, identity=call_by(client_id, job_id)
+    )
     return await host.served.submit(command, lambda found: queries.job(found, job_id))
 
 
@@ -41,7 +44,7 @@ def breaking(of: Any) -> Any:
     """Wrap a function so that it fails for arguments with the poison."""
 
     def broken(*arguments: Any) -> Any:
-        if any(POISON in str(argument) for argument in arguments):
+        if any(POISON in str(getattr(argument, "item_id", argument)) for argument in arguments):
             raise ZeroDivisionError(f"{POISON} of ann")
         return of(*arguments)
 
@@ -55,8 +58,8 @@ async def holds_only(host: MarketHost, jobs: set[str]) -> None:
 
 
 async def test_a_command_that_fails_changes_nothing(host, monkeypatch) -> None:
-    decide = market._DECIDERS[commands.PlaceJob]
-    monkeypatch.setitem(market._DECIDERS, commands.PlaceJob, breaking(decide))
+    decide = RULES[PlaceJobRequest]
+    monkeypatch.setitem(RULES, PlaceJobRequest, breaking(decide))
     await place(host, "one")
     with pytest.raises(ZeroDivisionError):
         await place(host, POISON)

@@ -8,11 +8,13 @@ import asyncpg
 import pytest
 
 from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import DamagedLog
 from dispatcher.log.verification import verify_log
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from dispatcher.measures.recording.handlers import RECORDING
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
 from services.worker.recovery.snapshots import OVERDUE, restore_latest
@@ -28,7 +30,9 @@ async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
     host = market_host(pool, "killed-again-and-again", snapshot_every=EVERY)
     await host.start()
     for number in range(deeds):
-        note = commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
+        note = Command(
+            commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
+        )
         await host.served.submit(note, lambda _market: None)
     await host.served.current_tables()
     await host.abandon()
@@ -50,7 +54,7 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
     name = f"damaged-{which}-{list(DAMAGES.values()).index(change)}"
     for _ in range(2):
         async with hosted(pool, name) as host:
-            note = commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=("ann",))
+            note = Command(commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=("ann",)))
             await host.served.submit(note, lambda _market: None)
     before = host.market.snapshot().SerializeToString(deterministic=True)
     last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)" if which == "latest" else ""
@@ -70,9 +74,9 @@ async def with_a_client(pool: asyncpg.Pool, name: str, lives: int = 1) -> None:
     for life in range(lives):
         async with hosted(pool, name) as host:
             await host.served.submit(
-                commands.PlaceJob(job_id=f"job-{life}", client_id="ann", spec=spec()), Market.snapshot
+                Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=f"job-{life}"), Market.snapshot
             )
-            await host.served.submit(commands.CancelJob(job_id=f"job-{life}", client_id="ann"), Market.snapshot)
+            await host.served.submit(Command(CancelJobRequest(job_id=f"job-{life}", client_id="ann")), Market.snapshot)
 
 
 async def erase(host: MarketHost, dsn: str) -> None:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from services.worker.host.applied_event import applied
 from services.worker.streams.messages import messages
 from tests.support.kit import Bench
@@ -16,7 +18,7 @@ from tests.support.kit import Bench
 OLU = {"operator_id": "olu", "reason": "a complaint about the vehicle"}
 
 
-def notices_of(bench: Bench, command: commands.Command) -> list[str]:
+def notices_of(bench: Bench, command: Command) -> list[str]:
     """Carry out a command, and return the texts of the notices that courier bo gets."""
     events = bench.do(command)
     sent = [message for event in events for _, message in messages(applied(bench.market, event))]
@@ -30,22 +32,22 @@ def bench() -> Bench:
     chosen.reviews.second_opinion_basis_points = 0
     bench = Bench(chosen)
     document = courier_pb.CourierDocument(kind="driving_licence", reference="D-1")
-    bench.do(commands.AdmitCourier(**OLU, courier_id="bo", documents=(document,)))
+    bench.do(Command(AdmitCourierRequest(courier_id="bo", documents=(document,), **OLU)))
     bench.online()
     return bench
 
 
 def test_a_suspended_courier_gets_one_notice_with_the_reason(bench: Bench) -> None:
-    (notice,) = notices_of(bench, commands.SuspendAdmission(**OLU, courier_id="bo"))
+    (notice,) = notices_of(bench, Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
     assert "under review" in notice
     assert OLU["reason"] in notice
 
 
 def test_a_restricted_courier_gets_a_notice_too_although_the_standing_stays(bench: Bench) -> None:
-    review_id = bench.do(commands.SuspendAdmission(**OLU, courier_id="bo"))[-1].review_opened.review.review_id
+    review_id = bench.do(Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))[-1].review_opened.review.review_id
     decided = {"reviewer_id": "ria", "review_id": review_id}
-    bench.do(commands.ClaimReview(**decided))
+    bench.do(Command(ClaimReviewRequest(**decided)))
     level, outcome = policy_pb.STANDING_LEVEL_RESTRICTED, pb.REVIEW_OUTCOME_UPHELD
-    bench.do(commands.DecideReview(**decided, outcome=outcome, reason="the licence is false", level=level))
-    (notice,) = notices_of(bench, commands.SuspendAdmission(**OLU, courier_id="bo"))
+    bench.do(Command(DecideReviewRequest(outcome=outcome, reason="the licence is false", level=level, **decided)))
+    (notice,) = notices_of(bench, Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
     assert "asked a reviewer whether you may continue to work" in notice

@@ -10,13 +10,14 @@ from typing import Any
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.store import open_pool
 from dispatcher.market import Market
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.market_host import MarketHost
 from services.worker.streams import messages
@@ -46,8 +47,10 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 async def work_a_shift(host: MarketHost) -> None:
     """Go online and offline, which ends with a numbered notice."""
     online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
-    await host.served.submit(commands.GoOnline(courier_id="bo", online=online), lambda _market: None)
-    await host.served.submit(commands.GoOffline(courier_id="bo", reason="tired"), lambda _market: None)
+    await host.served.submit(Command(GoOnlineRequest(courier_id="bo", online=online)), lambda _market: None)
+    await host.served.submit(
+        Command(GoOfflineRequest(courier_id="bo", offline={"reason": "tired"})), lambda _market: None
+    )
 
 
 def connect(host: MarketHost, token: str = "") -> tuple[Any, Outbox]:

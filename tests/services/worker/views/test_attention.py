@@ -11,10 +11,12 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from gig.v1 import oversight_service_pb2 as pb
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.oversight_service_pb2 import OpenReviewRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.oversight_service import OversightService
@@ -45,8 +47,8 @@ async def test_a_long_wait_is_explained_and_a_broken_promise_is_more_urgent(pool
     async with broken_market(pool) as market:
         items = list_of(market)
         promised = spec(dropoff_before=timestamp(market.clock.now() + 1200 * SECOND))
-        await market.do(commands.PlaceJob(job_id="promised", client_id="ann", spec=promised))
-        await market.do(commands.PlaceJob(job_id="waiting", client_id="di", spec=spec()))
+        await market.do(Command(PlaceJobRequest(client_id="ann", spec=promised), item_id="promised"))
+        await market.do(Command(PlaceJobRequest(client_id="di", spec=spec()), item_id="waiting"))
         market.clock.wait(299)
         assert await items() == {}
         market.clock.wait(2)
@@ -75,7 +77,7 @@ async def test_a_review_is_in_the_list_before_its_deadline(pool) -> None:
     async with broken_market(pool) as market:
         items = list_of(market)
         await market.online(1)
-        await market.do(commands.OpenReview(operator_id="olu", subject_id="c0", statement="a complaint"))
+        await market.do(Command(OpenReviewRequest(operator_id="olu", subject_id="c0", statement="a complaint")))
         assert "REVIEW_DUE" not in await items()
         (review,) = queries.reviews(market.host.market).values()
         market.clock.at_us = review.answer_by_time.ToMicroseconds() - 47 * HOUR * SECOND

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, timestamp
@@ -16,11 +16,14 @@ from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import operations_lists_pb2 as pb
+from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1.operations_service_pb2 import AdmitCourierRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.operations_service import OperationsService
 from tests.support.broken import ZONES, BrokenMarket, broken_market, broken_policy
-from tests.support.kit import spec
+from tests.support.kit import intervention, spec
 
 OLU = Caller("operator", "olu")
 
@@ -55,12 +58,12 @@ class Desk:
 
     async def cancel(self, job_id: str, reason: str = "") -> None:
         client_id = queries.job(self.market.host.market, job_id).client_id
-        await self.market.do(commands.CancelJob(job_id=job_id, client_id=client_id, reason=reason))
+        await self.market.do(Command(CancelJobRequest(job_id=job_id, client_id=client_id, reason=reason)))
 
     async def answer(self, courier_id: str, answer: courier_pb.Answer, reason: str = "") -> None:
         offer_id = queries.courier(self.market.host.market, courier_id).offer_id
         answered = courier_pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason)
-        await self.market.do(commands.AnswerOffer(courier_id=courier_id, answer=answered))
+        await self.market.do(Command(AnswerOfferRequest(courier_id=courier_id, answer=answered)))
 
 
 @pytest.fixture
@@ -142,8 +145,8 @@ async def test_a_search_finds_ids_and_what_people_wrote(desk) -> None:
 
 async def test_couriers_are_found_by_state_vehicle_zone_and_what_was_written(desk) -> None:
     await desk.market.online(3)
-    await desk.market.do(commands.GoOffline(courier_id="c1", reason="flat tyre"))
-    await desk.market.do(commands.SendNotice(operator_id="olu", courier_id="c2", reason="r", notice="Bring the parcel"))
+    await desk.market.do(Command(GoOfflineRequest(courier_id="c1", offline={"reason": "flat tyre"})))
+    await desk.market.do(intervention("send_notice", "c2", operator_id="olu", reason="r", notice="Bring the parcel"))
     assert sorted(await desk.couriers()) == ["c0", "c2"]
     assert await desk.couriers(states=[courier_pb.COURIER_STATE_OFFLINE]) == ["c1"]
     assert await desk.couriers(text="tyre") == ["c1"]
@@ -158,7 +161,7 @@ async def test_couriers_are_found_by_state_vehicle_zone_and_what_was_written(des
 
 async def test_pages_of_couriers_show_everybody_once(desk) -> None:
     await desk.market.online(5)
-    await desk.market.do(commands.GoOffline(courier_id="c3"))
+    await desk.market.do(Command(GoOfflineRequest(courier_id="c3")))
     states = [courier_pb.COURIER_STATE_FREE, courier_pb.COURIER_STATE_OFFLINE]
     page = await desk.couriers_page(size=2, states=states)
     seen = [one.courier.courier_id for one in page.couriers]
@@ -170,10 +173,10 @@ async def test_pages_of_couriers_show_everybody_once(desk) -> None:
 
 async def test_admitted_couriers_are_found_before_their_first_shift(desk) -> None:
     await desk.market.online(2)
-    await desk.market.do(commands.GoOffline(courier_id="c0"))
+    await desk.market.do(Command(GoOfflineRequest(courier_id="c0")))
     for name in ("new-b", "c1", "new-a", "new-c"):
-        await desk.market.do(commands.AdmitCourier(operator_id="olu", courier_id=name, reason="r", documents=()))
-    await desk.market.do(commands.SendNotice(operator_id="olu", courier_id="new-a", reason="r", notice="Welcome"))
+        await desk.market.do(Command(AdmitCourierRequest(operator_id="olu", courier_id=name, reason="r", documents=())))
+    await desk.market.do(intervention("send_notice", "new-a", operator_id="olu", reason="r", notice="Welcome"))
     assert await desk.couriers() == ["c1"]
     assert await desk.couriers(text="NEW") == ["new-b", "new-a", "new-c"]
     assert await desk.couriers(text="welcome") == ["new-a"]
@@ -218,7 +221,7 @@ async def _place(
     wanted.pickup.label = pickup_label
     if instructions:
         wanted.content.dropoff.instructions = instructions
-    await desk.market.do(commands.PlaceJob(job_id=job_id, client_id=f"client-of-{job_id}", spec=wanted))
+    await desk.market.do(Command(PlaceJobRequest(client_id=f"client-of-{job_id}", spec=wanted), item_id=job_id))
 
 
 async def test_texts_of_an_erased_person_are_no_longer_found(desk, pool) -> None:

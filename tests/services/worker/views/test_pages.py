@@ -7,12 +7,13 @@ from typing import Any
 
 import pytest
 
-from dispatcher.core import commands
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.market.state.set_aside import SetAside
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.oversight_service import OversightService
@@ -44,18 +45,22 @@ async def test_no_open_review_is_skipped_if_an_earlier_one_is_decided_meanwhile(
     async with broken_market(pool, chosen=chosen) as market:
         await market.online(3)
         for number in range(3):
-            await market.do(commands.OpenReview(operator_id="olu", subject_id=f"c{number}", statement="a complaint"))
+            await market.do(
+                Command(OpenReviewRequest(operator_id="olu", subject_id=f"c{number}", statement="a complaint"))
+            )
         list_reviews, _ = lists(market)
         page = await list_reviews("")
         seen = [review.subject_id for review in page.reviews]
         review_id = page.reviews[0].review_id
-        await market.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
-        decision = commands.DecideReview(
-            reviewer_id="ria",
-            review_id=review_id,
-            outcome=transparency_pb.REVIEW_OUTCOME_UPHELD,
-            reason="heard both sides",
-            level=policy_pb.STANDING_LEVEL_WATCH,
+        await market.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+        decision = Command(
+            DecideReviewRequest(
+                reviewer_id="ria",
+                review_id=review_id,
+                outcome=transparency_pb.REVIEW_OUTCOME_UPHELD,
+                reason="heard both sides",
+                level=policy_pb.STANDING_LEVEL_WATCH,
+            )
         )
         await market.do(decision)
         while page.next_page_token:

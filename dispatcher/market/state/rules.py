@@ -1,0 +1,43 @@
+"""Register the rule that decides each kind of request, and give it the context of the request.
+
+    @decides(ResumeIntakeRequest)
+    def resume_intake(state: MarketState, request: ResumeIntakeRequest, context: Context) -> str:
+        ...
+
+A rule reads the state and changes nothing. It adds its events to the context, or raises a DispatchError. It returns the
+id of its subject, such as the job, which a repeated request gets again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from dispatcher.core.commands import Command, Kind
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+
+
+class Context(Drafts):
+    """The time of a decision, the events drafted so far, and what its Command knows besides the request."""
+
+    def __init__(self, state: MarketState, now_us: int, command: Command) -> None:
+        super().__init__(state, now_us)
+        self.identity, self.role, self.caller_id = command.identity, command.role, command.caller_id
+        self.item_id, self.live, self.past = command.item_id, command.live, command.past
+        self.conflicts = command.conflicts
+
+
+Rule = TypeVar("Rule", bound=Callable[[MarketState, Any, Context], str])
+RULES: dict[Kind, Callable[[MarketState, Any, Context], str]] = {}
+
+
+def decides(*kinds: Kind) -> Callable[[Rule], Rule]:
+    """Register a rule for a class of requests, or for kinds of intervention."""
+
+    def register(rule: Rule) -> Rule:
+        assert RULES.keys().isdisjoint(kinds), f"another rule decides what {rule.__name__} does"
+        RULES.update(dict.fromkeys(kinds, rule))
+        return rule
+
+    return register

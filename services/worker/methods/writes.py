@@ -1,0 +1,109 @@
+"""The one handler of all ordinary writes: the request goes to its rule, and the response shows what it has changed.
+
+A method needs a function of its own only if its rule needs the tables, or if its response has other fields than
+records of RECORDS and an id.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any, NamedTuple
+
+from google.protobuf.descriptor import FieldDescriptor, MethodDescriptor
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
+
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import NotFound
+from dispatcher.core.ids import TOKEN_BYTES, id_of_token
+from dispatcher.market import Market, queries
+from services.calls.call import Call
+from services.calls.caller import COURIER
+from services.calls.contract import METHODS
+from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
+
+
+class Record(NamedTuple):
+    """How to find a record for a response: by this field of the request, or else by the subject of the rule."""
+
+    id_field: str
+    find: Callable[[ServedMarket, str], Message | None]
+
+
+def _series(served: ServedMarket, series_id: str) -> Message:
+    if (series := queries.find_series(served.market, series_id)) is None:
+        raise NotFound("series", series_id)
+    return series
+
+
+# By the name of their message.
+RECORDS: Mapping[str, Record] = {
+    "Job": Record("job_id", lambda served, job_id: queries.find_job(served.market, job_id)),
+    "JobSeries": Record("series_id", _series),
+    "Courier": Record("courier_id", lambda served, courier_id: served.positions.courier_view(courier_id)),
+    "Admission": Record("courier_id", lambda served, courier_id: queries.find_admission(served.market, courier_id)),
+    "Profile": Record("person_id", lambda served, person_id: queries.profile(served.market, person_id)),
+    "AccountBalance": Record("person_id", lambda served, person_id: queries.balance(served.market, person_id)),
+    "ClientTariff": Record("client_id", lambda served, client_id: queries.client_tariff(served.market, client_id)),
+    "ClientLimitStatus": Record("client_id", lambda served, one: queries.client_limit_status(served.market, one)),
+    "IntakePause": Record("zone", lambda served, zone: queries.pause_of(served.market, zone)),
+}
+
+
+def is_ordinary(method: MethodDescriptor) -> bool:
+    """Return whether ``write`` can serve a method: a rule decides its request, and it can fill the response."""
+    can_fill = all(map(_can_fill, method.output_type.fields))
+    return can_fill and Market.has_rule(GetMessageClass(method.input_type))
+
+
+def _can_fill(field: FieldDescriptor) -> bool:
+    is_known = field.message_type.name in RECORDS if field.message_type else field.name.endswith("_id")
+    return is_known and not field.is_repeated
+
+
+def random_id(market_id: str) -> str:
+    """Return an id for a new job, series or device."""
+    return id_of_token(market_id, secrets.token_bytes(TOKEN_BYTES))
+
+
+def command_of(served: ServedMarket, call: Call[Any]) -> Command:
+    """Return the command of a call. A courier's call also counts as a sign of life of their phone."""
+    caller = call.caller
+    if caller.role == COURIER and hasattr(call.request, "courier_id"):
+        served.positions.record_contact(call.request.courier_id)
+    return Command(
+        call.request, random_id(served.market_id), identity_of(call), caller.role, caller.person_id, served.positions
+    )
+
+
+async def write(served: ServedMarket, call: Call[Any]) -> Message:
+    """Submit the request of a call, and return its response once the events are durable."""
+    command = command_of(served, call)
+    response_class, fields = _response_of(call.method)
+    response: Message = response_class()
+
+    def fill(market: Market) -> str:
+        subject = market.subject(command.identity) or ""
+        for name, record in fields:
+            if record is None:
+                setattr(response, name, subject)
+            elif (found := record.find(served, getattr(call.request, record.id_field, "") or subject)) is not None:
+                getattr(response, name).CopyFrom(found)
+        return getattr(call.request, "job_id", "") or subject
+
+    job_id = await served.submit(command, fill)
+    if hasattr(response, "job") and not response.HasField("job"):  # it has ended long ago
+        response.job.CopyFrom(await served.job(job_id))
+    return response
+
+
+@cache
+def _response_of(path: str) -> tuple[Any, list[tuple[str, Record | None]]]:
+    """Return the class of a method's response, and its fields with their records; None for an id."""
+    output = METHODS[path].output_type
+    return GetMessageClass(output), [
+        (field.name, RECORDS[field.message_type.name] if field.message_type else None) for field in output.fields
+    ]
