@@ -50,8 +50,8 @@ async def serve() -> None:
 
 
 @asynccontextmanager
-async def running_bare() -> AsyncIterator[str]:
-    """Start the process and yield its address."""
+async def running_bare() -> AsyncIterator[grpc.aio.Channel]:
+    """Start the process and yield a channel to it. It checks no tokens."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "load_tests.benchmarks.bare"),
         stdin=asyncio.subprocess.PIPE,
@@ -60,7 +60,8 @@ async def running_bare() -> AsyncIterator[str]:
     assert process.stdout is not None
     assert process.stdin is not None
     try:
-        yield f"127.0.0.1:{int(await process.stdout.readline())}"
+        async with grpc.aio.insecure_channel(f"127.0.0.1:{int(await process.stdout.readline())}") as channel:
+            yield channel
     finally:
         process.stdin.close()
         await process.wait()

@@ -12,12 +12,10 @@ from typing import Any
 
 import numpy as np
 
-from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.scenario import LoadScenario
-from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.cluster import Heartbeats, LocalCluster, heartbeats, running_cluster
 from load_tests.load.processes.partition import Network, network_of
-from load_tests.load.processes.server import UNLIMITED, ServerFailed
+from load_tests.load.processes.server import UNLIMITED, ServerFailed, city_flags
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.stored_log import verify_stored
 from services.local.nats import free_port
@@ -104,7 +102,7 @@ class BusyCluster:
         for number, market_id in enumerate(MARKETS):
             # The clients of each market prefer a different edge, and switch to the others if it is lost.
             target = f"ipv4:{','.join(targets[number:] + targets[:number])}"
-            wallet = Wallet(self.cluster.wallet.issuer, market_id)
+            wallet = self.cluster.market_wallet(market_id)
             load = self.loads[market_id] = LoadScenario(target, wallet, self._size.couriers, survives_restarts=True)
             await load.begin_city(city, seed + number, self._size.couriers, self._size.jobs_per_minute)
             load.run.timing = self.call_times[market_id]
@@ -170,6 +168,18 @@ class BusyCluster:
         async with self.waiting_for(f"a response to {WRITES} in each market"):
             return max(await asyncio.gather(*(times.first_since(since_s) for times in self.call_times.values())))
 
+    async def failed_calls(self) -> Counter[str]:
+        """Return the calls that have failed since the last question, by method and status code.
+
+        Wait for the calls in progress first. A call that one failure holds up would otherwise count towards the next.
+        """
+        await self.for_each(lambda load: load.until_responded())
+        failed = Counter[str]()
+        for times in self.call_times.values():
+            failed += times.failed_calls
+            times.failed_calls.clear()
+        return failed
+
     async def for_each(self, work: Callable[[LoadScenario], Coroutine[Any, Any, Any]]) -> list[Any]:
         """Do something with the load of every market at the same time."""
         return list(await asyncio.gather(*map(work, self.loads.values())))
@@ -213,11 +223,7 @@ async def busy_cluster(size: Load, seed: int = 5) -> AsyncIterator[BusyCluster]:
     """Yield a cluster with two edges, two workers, three NATS servers and a database, under load."""
     async with running_cluster(NATS_SERVERS) as cluster, heartbeats(cluster.nats.urls()) as workers:
         city = GeneratedCity(np.random.default_rng(seed))
-        zones = cluster.folder / "zones.geojson"
-        zones.write_text(city.zones_geojson, "utf-8")
-        policy = policy_for_speed("plain", SPEED, cluster.folder)
-        flags = ("--clock-speed", f"{SPEED:g}", "--zones", str(zones), "--policy", policy)
-        busy = BusyCluster(cluster, workers, size, flags)
+        busy = BusyCluster(cluster, workers, size, city_flags(city, "plain", SPEED, cluster.folder / "zones.geojson"))
         try:
             await busy.start(city, seed)
             yield busy

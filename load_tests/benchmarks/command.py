@@ -31,6 +31,7 @@ from load_tests.benchmarks import (
     roads,
 )
 from load_tests.benchmarks.harness import Benchmark, Cells, Result, command_of, print_tables, progress
+from load_tests.load.processes.server import ERROR_PREFIX
 from load_tests.research.experiments.provenance import machine
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
@@ -50,8 +51,6 @@ BENCHMARKS: dict[str, Benchmark] = {
 }
 # Wall seconds after which `gig bench all` stops a benchmark. That is several times what the longest one needs.
 LIMIT_S = 600.0
-# The message of a failed command begins with this.
-ERROR_PREFIX = "gig: "
 
 bench = typer.Typer(help="Run benchmarks on this machine: the server, matching and replays.", no_args_is_help=True)
 for _name, _benchmark in BENCHMARKS.items():

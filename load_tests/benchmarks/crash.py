@@ -17,11 +17,11 @@ import numpy as np
 import typer
 
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_server, progress
-from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.scenario import LoadScenario
-from load_tests.load.processes.server import ServerProcess, data_directory, free_port
+from load_tests.load.processes.server import ServerProcess, city_flags, data_directory
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.stored_log import verify_stored
+from services.local.nats import free_port
 from services.runtime.settings import resolve
 
 SPEED = 60.0
@@ -50,12 +50,10 @@ async def run(
 async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
     rng = np.random.default_rng(seed)
     city = GeneratedCity(rng)
-    zones = folder / "zones.geojson"
-    zones.write_text(city.zones_geojson, "utf-8")
     # The port stays the same, so that clients can reconnect.
     server = ServerProcess(
         *("--grpc-address", f"127.0.0.1:{free_port()}", "--market", MARKET),
-        *("--clock-speed", f"{SPEED:g}", "--zones", str(zones), "--policy", policy_for_speed("plain", SPEED, folder)),
+        *city_flags(city, "plain", SPEED, folder / "zones.geojson"),
         data_dir=folder,
         output=folder / "server.log",
     )
@@ -69,8 +67,7 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
             live_at_kill.append(await load.until_busy(LIVE_JOBS))
             await asyncio.sleep(rng.uniform(0.0, 0.5))
             progress(f"Kill {number} of {kills}")
-            server.kill()
-            await server.wait()
+            await server.crash()
             began = time.perf_counter()
             await server.start()
             recoveries.append(time.perf_counter() - began)
@@ -82,9 +79,7 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
         await server.stop()
     finally:
         await load.close()
-        if server.running:
-            server.kill()
-            await server.wait()
+        await server.crash()
     proof = await verify_stored(resolve({"data_dir": folder, "market": MARKET}), load.run.acks.lines())
     acks, couriers = load.run.acks, load.run.tally
     return {
@@ -92,9 +87,9 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
         "jobs": len(acks.placed),
         "lost": states["lost"],
         "doubled": states["doubled"] + couriers.offers_doubled,
-        "recovery_s": round(max(recoveries), 3) if recoveries else None,
-        "recovery_mean_s": round(sum(recoveries) / len(recoveries), 3) if recoveries else None,
-        "least_live_jobs_at_kill": min(live_at_kill, default=None),
+        "recovery_s": round(max(recoveries), 3),
+        "recovery_mean_s": round(sum(recoveries) / len(recoveries), 3),
+        "least_live_jobs_at_kill": min(live_at_kill),
         "offers": couriers.offers,
         "acknowledgements": sum(1 for _ in acks.lines()),
         "unanswered": acks.without_response,

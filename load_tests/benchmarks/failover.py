@@ -21,7 +21,7 @@ import typer
 
 from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, Load, busy_cluster
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_cluster, progress
-from load_tests.load.processes.partition import cut, heal
+from load_tests.load.processes.partition import interrupted
 from services.cli.failures import USAGE, fail
 from services.cluster import operations
 from services.local.postgres import EmbeddedPostgres
@@ -93,26 +93,14 @@ async def promotion(busy: BusyCluster) -> AsyncIterator[None]:
         await servers.replicate()
 
 
-@asynccontextmanager
-async def partition_nats(busy: BusyCluster) -> AsyncIterator[None]:
+def partition_nats(busy: BusyCluster) -> AbstractAsyncContextManager[None]:
     """Interrupt the connections between a serving worker and all NATS servers."""
-    wires = busy.networks[busy.workers.worker_of(MARKETS[0])].nats
-    cut(wires)
-    try:
-        yield
-    finally:
-        heal(wires)
+    return interrupted(*busy.networks[busy.workers.worker_of(MARKETS[0])].nats)
 
 
-@asynccontextmanager
-async def partition_postgres(busy: BusyCluster) -> AsyncIterator[None]:
+def partition_postgres(busy: BusyCluster) -> AbstractAsyncContextManager[None]:
     """Interrupt the connections between a serving worker and PostgreSQL."""
-    wires = [busy.networks[busy.workers.worker_of(MARKETS[0])].postgres]
-    cut(wires)
-    try:
-        yield
-    finally:
-        heal(wires)
+    return interrupted(busy.networks[busy.workers.worker_of(MARKETS[0])].postgres)
 
 
 async def _supervise(database: EmbeddedPostgres) -> None:
@@ -192,14 +180,14 @@ async def _hand_over(busy: BusyCluster, repeats: int) -> tuple[list[float], Coun
     longest, failed = [], Counter[str]()
     for number in range(1, repeats + 1):
         await busy.until_busy()
+        await busy.failed_calls()
         for times in busy.call_times.values():
             times.longest_s = 0.0
-            times.failed_calls.clear()
         await (_stop_worker if number % 2 else _move)(busy)
         await busy.first_responses(monotonic())
         longest.append(max(times.longest_s for times in busy.call_times.values()))
         progress(f"Hand-over {number} of {repeats}: the longest call took {longest[-1]:.2f} s")
-        failed += sum((times.failed_calls for times in busy.call_times.values()), Counter[str]())
+        failed += await busy.failed_calls()
     return longest, failed
 
 

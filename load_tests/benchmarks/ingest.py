@@ -20,7 +20,6 @@ from load_tests.benchmarks.bare import COUNT, running_bare
 from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_server, progress
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.server import UNLIMITED, running_server
-from services.edge.auth.issuing import Issuer, new_key
 
 SIZES = (1, 10, 100)
 STREAMS = 8
@@ -33,34 +32,29 @@ async def run(
 ) -> Result:
     """Measure position updates over gRPC into the live index, next to a plain handler that only counts them."""
     batches = []
-    async with running_server(*UNLIMITED) as server, running_bare() as bare:
-        options = [("grpc.use_local_subchannel_pool", 1)]
-        async with (
-            grpc.aio.insecure_channel(server.target, options) as channel,
-            grpc.aio.insecure_channel(bare, options) as bare_channel,
-        ):
-            count = bare_channel.stream_stream(
-                COUNT, pb.ConnectRequest.SerializeToString, pb.ConnectResponse.FromString
+    async with (
+        running_server(*UNLIMITED) as server,
+        grpc.aio.insecure_channel(server.target) as channel,
+        running_bare() as bare,
+    ):
+        count = bare.stream_stream(COUNT, pb.ConnectRequest.SerializeToString, pb.ConnectResponse.FromString)
+        connect = rpc.CourierServiceStub(channel).Connect
+        for size in SIZES:
+            bare_rates, rates = [], []
+            for turn in range(2):
+                progress(f"Batches of {size}: plain handler, run {turn + 1} of 2")
+                bare_rates.append(await _load(count, server.wallet, _count_stream, size, seconds / 2))
+                progress(f"Batches of {size}: live index, run {turn + 1} of 2")
+                rates.append(await _load(connect, server.wallet, _index_stream, size, seconds / 2))
+            rate, bare_rate = float(np.mean(rates)), float(np.mean(bare_rates))
+            batches.append(
+                {
+                    "size": size,
+                    "pings_per_s": round(rate),
+                    "bare_pings_per_s": round(bare_rate),
+                    "share_of_bare": round(rate / bare_rate, 3),
+                }
             )
-            connect = rpc.CourierServiceStub(channel).Connect
-            # The plain handler checks no tokens.
-            any_wallet = Wallet(Issuer(new_key()))
-            for size in SIZES:
-                bare_rates, rates = [], []
-                for turn in range(2):
-                    progress(f"Batches of {size}: plain handler, run {turn + 1} of 2")
-                    bare_rates.append(await _load(count, any_wallet, _count_stream, size, seconds / 2))
-                    progress(f"Batches of {size}: live index, run {turn + 1} of 2")
-                    rates.append(await _load(connect, server.wallet, _index_stream, size, seconds / 2))
-                rate, bare_rate = float(np.mean(rates)), float(np.mean(bare_rates))
-                batches.append(
-                    {
-                        "size": size,
-                        "pings_per_s": round(rate),
-                        "bare_pings_per_s": round(bare_rate),
-                        "share_of_bare": round(rate / bare_rate, 3),
-                    }
-                )
     return {"batches": batches, "streams": STREAMS}
 
 

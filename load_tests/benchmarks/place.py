@@ -26,7 +26,6 @@ from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_s
 from load_tests.load.people.clients import place_request
 from load_tests.load.people.wallet import Metadata, Wallet
 from load_tests.load.processes.server import UNLIMITED, running_server
-from services.edge.auth.issuing import Issuer, new_key
 
 WARM_UP_S = 1.0
 
@@ -36,26 +35,23 @@ async def run(
     in_flight: Annotated[int, typer.Option(min=1, max=1024, help="Number of calls in progress at a time.")] = 64,
 ) -> Result:
     """Measure PlaceJob calls that are written to disk, next to a plain grpc.aio echo of the same message."""
-    async with running_server(*UNLIMITED) as server, running_bare() as bare:
-        options = [("grpc.use_local_subchannel_pool", 1)]
-        async with (
-            grpc.aio.insecure_channel(server.target, options) as channel,
-            grpc.aio.insecure_channel(bare, options) as bare_channel,
-            aiohttp.ClientSession(f"http://127.0.0.1:{server.http_port}") as session,
-        ):
-            echo = bare_channel.unary_unary(ECHO, pb.PlaceJobRequest.SerializeToString, pb.PlaceJobRequest.FromString)
-            place = rpc.JobServiceStub(channel).PlaceJob
-            # The echo checks no tokens.
-            any_wallet = Wallet(Issuer(new_key()))
-            connect = partial(_place_over_http, session)
-            echoes, places, connects = [], [], []
-            for turn in range(2):
-                progress(f"Echo, run {turn + 1} of 2")
-                echoes.append(await _load(echo, any_wallet, seconds / 2, in_flight, f"e{turn}"))
-                progress(f"PlaceJob over gRPC, run {turn + 1} of 2")
-                places.append(await _load(place, server.wallet, seconds / 2, in_flight, f"p{turn}"))
-                progress(f"PlaceJob over HTTP, run {turn + 1} of 2")
-                connects.append(await _load(connect, server.wallet, seconds / 2, in_flight, f"c{turn}"))
+    async with (
+        running_server(*UNLIMITED) as server,
+        grpc.aio.insecure_channel(server.target) as channel,
+        running_bare() as bare,
+        aiohttp.ClientSession(f"http://127.0.0.1:{server.http_port}") as session,
+    ):
+        echo = bare.unary_unary(ECHO, pb.PlaceJobRequest.SerializeToString, pb.PlaceJobRequest.FromString)
+        place = rpc.JobServiceStub(channel).PlaceJob
+        connect = partial(_place_over_http, session)
+        echoes, places, connects = [], [], []
+        for turn in range(2):
+            progress(f"Echo, run {turn + 1} of 2")
+            echoes.append(await _load(echo, server.wallet, seconds / 2, in_flight, f"e{turn}"))
+            progress(f"PlaceJob over gRPC, run {turn + 1} of 2")
+            places.append(await _load(place, server.wallet, seconds / 2, in_flight, f"p{turn}"))
+            progress(f"PlaceJob over HTTP, run {turn + 1} of 2")
+            connects.append(await _load(connect, server.wallet, seconds / 2, in_flight, f"c{turn}"))
     latencies = np.concatenate([latency for _, latency in places]) * 1000
     calls_per_s, echo_per_s, connect_per_s = (fmean(rate for rate, _ in runs) for runs in (places, echoes, connects))
     return {

@@ -140,8 +140,7 @@ async def _restarted(folder: Path) -> tuple[float, float]:
             await jobs.ListJobs(pb.ListJobsRequest(client_id="ann"), metadata=metadata)
             return durable_s, time.perf_counter() - began
     finally:
-        server.kill()
-        await server.wait()
+        await server.crash()
 
 
 async def _started_fresh() -> float:

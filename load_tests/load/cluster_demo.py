@@ -27,10 +27,10 @@ from gig.v1 import bus_pb2 as bus_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as rpc
-from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.cluster import LocalCluster, heartbeats, running_cluster
+from load_tests.load.processes.server import city_flags
 from load_tests.research.cities.city import CityPoint, GeneratedCity
 from services.cli import options
 from services.cli.failures import FAILED, reported
@@ -58,11 +58,7 @@ class Prober:
 
     def __init__(self, channel: grpc.aio.Channel, wallet: Wallet, start: CityPoint, end: CityPoint) -> None:
         self._stub, self._metadata = rpc.JobServiceStub(channel), wallet.client(CLIENT)
-        places = [
-            types_pb2.Place(position=types_pb2.Position(latitude=point.latitude, longitude=point.longitude))
-            for point in (start, end)
-        ]
-        self._spec = job_pb2.JobSpec(kind=types_pb2.JOB_KIND_RIDE, pickup=places[0], dropoff=places[1])
+        self._spec = job_pb2.JobSpec(kind=types_pb2.JOB_KIND_RIDE, pickup=start.place(), dropoff=end.place())
         self.calls = self.failed = 0
         self.longest_s = 0.0
         self.recent_s: deque[float] = deque(maxlen=RECENT)
@@ -134,11 +130,9 @@ class Demonstration:
     async def start(self) -> None:
         """Start two edges, and two workers for each city. Return when each city has a serving and a standby worker."""
         cluster, starting = self._cluster, []
-        policy = policy_for_speed("city", SPEED, cluster.folder)
         for name, centre in CITIES.items():
-            zones = cluster.folder / f"{name}.geojson"
-            zones.write_text(GeneratedCity(np.random.default_rng(0), centre).zones_geojson, "utf-8")
-            flags = ("--zones", str(zones), "--policy", policy, "--clock-speed", f"{SPEED:g}", "--solver-processes=1")
+            city = GeneratedCity(np.random.default_rng(0), centre)
+            flags = (*city_flags(city, "city", SPEED, cluster.folder / f"{name}.geojson"), "--solver-processes=1")
             starting += [cluster.add_worker(f"{name}-{number + 1}", [name], *flags) for number in range(WORKERS)]
         await asyncio.gather(*starting, *(cluster.add_edge(f"edge-{number + 1}") for number in range(2)))
         async with heartbeats(cluster.nats.urls("operator")) as workers:

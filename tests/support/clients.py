@@ -7,13 +7,13 @@ from collections.abc import AsyncGenerator
 from typing import Any, TypeVar
 
 from load_tests.load.processes.partition import Wire
-from load_tests.load.processes.server import free_port
 from services.client import (
     AsyncCourierClient,
     Retries,
     Server,
 )
 from services.client.errors import CallError
+from services.local.nats import free_port
 from tests.support.hand_market import HandMarket
 from tests.support.signing import WALLET
 

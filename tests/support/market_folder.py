@@ -10,7 +10,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from load_tests.load.processes.server import ServerProcess, free_port, scratch_directory, with_empty_database
+from load_tests.load.processes.server import ServerProcess, scratch_directory, with_empty_database
+from services.local.nats import free_port
 from tests.support.street_maps import write_village
 
 # The options of a co-operative in the village of street_maps.

@@ -28,10 +28,11 @@ from dispatcher.log.verification import verify_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from load_tests.load.people.people import RECONNECT, is_away
-from load_tests.load.processes.server import UNLIMITED, ServerProcess, free_port, running_server
+from load_tests.load.processes.server import UNLIMITED, ServerProcess, running_server
 from services.calls.caller import CLIENT, COURIER, OPERATOR
 from services.calls.contract import METHODS, path_of
 from services.cli.stored_log import stored_log
+from services.local.nats import free_port
 from services.runtime.settings import resolve
 from tests.support.fuzz.background import BackgroundTraffic, random_job, random_position
 from tests.support.fuzz.contract import WITH_CONTROL_CHARACTERS, nested

@@ -17,9 +17,8 @@ from rich.console import Console
 
 from load_tests.load.demo.demonstration import WATCHABLE_SPEED, DemoResult, DemoSettings
 from load_tests.load.demo.screen import Screen, print_summary, summary_of
-from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.wallet import Wallet
-from load_tests.load.processes.server import ServerFailed, ServerProcess
+from load_tests.load.processes.server import ServerFailed, ServerProcess, city_flags
 from load_tests.research.cities.cargo import CargoCity
 from load_tests.research.cities.city import City, GeneratedCity
 from load_tests.research.traces.cargo import read_instance
@@ -33,37 +32,19 @@ from services.runtime.settings import Settings, resolve
 
 # --- The server
 
-NO_ZONES = '{"type": "FeatureCollection", "features": []}'
 
-
-class DemoServer:
-    """A server with a new market for each demonstration. ``policy``: a preset or a TOML file."""
-
-    def __init__(self, folder: Path, city: City, policy: str, speed: float, http_address: str) -> None:
-        folder.mkdir(parents=True, exist_ok=True)
-        zones = folder / "zones.geojson"
-        zones.write_text(city.zones_geojson or NO_ZONES, "utf-8")
-        market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
-        self._process = ServerProcess(
-            *("--market", market, "--clock-speed", f"{speed:g}", "--time-zone", city.time_zone),
-            *(
-                "--policy",
-                policy_for_speed(policy, speed, folder),
-                "--zones",
-                str(zones),
-                "--http-address",
-                http_address,
-            ),
-            # One operator names hundreds of people at the start.
-            *("--calls-per-second", "1000"),
-            data_dir=folder,
-            output=folder / "server.log",
-        )
-
-    async def start(self) -> ServerProcess:
-        """Start the server. Raises ServerFailed."""
-        await self._process.start()
-        return self._process
+def _new_server(folder: Path, city: City, policy: str, speed: float, http_address: str) -> ServerProcess:
+    """Return a server with a new market. ``policy``: a preset or a TOML file."""
+    folder.mkdir(parents=True, exist_ok=True)
+    market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
+    return ServerProcess(
+        *("--market", market, "--time-zone", city.time_zone, "--http-address", http_address),
+        *city_flags(city, policy, speed, folder / "zones.geojson"),
+        # One operator names hundreds of people at the start.
+        *("--calls-per-second", "1000"),
+        data_dir=folder,
+        output=folder / "server.log",
+    )
 
 
 # --- The command
@@ -139,7 +120,7 @@ def demo(
     folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
     server = None
     if wallet is None:
-        server = DemoServer(folder, city, policy or city.policy, speed, http_address or _free_http_address())
+        server = _new_server(folder, city, policy or city.policy, speed, http_address or _free_http_address())
     try:
         result = asyncio.run(_play(screen, server, target, wallet))
     except (ServerFailed, OSError) as error:
@@ -158,7 +139,7 @@ def demo(
 
 
 async def _play(
-    screen: Screen, server: DemoServer | None, target: str | None, wallet: Wallet | None
+    screen: Screen, server: ServerProcess | None, target: str | None, wallet: Wallet | None
 ) -> DemoResult | None:
     """Run the demonstration on a new server, or on the target. Returns None if interrupted before the start."""
     stop = asyncio.Event()
@@ -174,11 +155,11 @@ async def _play(
         assert target is not None and wallet is not None, "either a new server or a target"  # noqa: PT018
         return await screen.play(target, wallet, stop)
     with screen.console.status("Starting a server with an embedded PostgreSQL"):
-        process = await server.start()
+        await server.start()
     try:
-        return None if stop.is_set() else await screen.play(process.target, process.wallet, stop)
+        return None if stop.is_set() else await screen.play(server.target, server.wallet, stop)
     finally:
-        await process.stop()
+        await server.stop()
 
 
 def _free_http_address() -> str:

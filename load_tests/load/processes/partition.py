@@ -141,13 +141,13 @@ async def network_of(cluster: LocalCluster) -> AsyncIterator[Network]:
         yield Network(nats, postgres, ("--nats", urls, "--database-url", dsn))
 
 
-def cut(wires: list[Wire]) -> None:
-    """Interrupt connections without closing them."""
+@asynccontextmanager
+async def interrupted(*wires: Wire) -> AsyncIterator[None]:
+    """Interrupt connections during the block, without closing them."""
     for wire in wires:
         wire.cut = True
-
-
-def heal(wires: list[Wire]) -> None:
-    """Let connections work again."""
-    for wire in wires:
-        wire.heal()
+    try:
+        yield
+    finally:
+        for wire in wires:
+            wire.heal()

@@ -9,13 +9,12 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import urllib.request
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import ClassVar
@@ -25,6 +24,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.wallet import Wallet
+from load_tests.research.cities.city import City
 from services.edge.auth.issuing import development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.process import end_with_parent
@@ -152,8 +152,7 @@ class ServerProcess:
         try:
             code = await asyncio.wait_for(self._process.wait(), STOP_LIMIT_S)
         except TimeoutError:
-            self.kill()
-            await self._process.wait()
+            await self.crash()
             raise ServerFailed(f"the server did not stop within {STOP_LIMIT_S:g} s:\n{self.tail()}") from None
         if code != 0:
             raise ServerFailed(f"the server stopped with code {code}:\n{self.tail()}")
@@ -161,7 +160,14 @@ class ServerProcess:
     def kill(self) -> None:
         """Kill the server, its child processes and its database (SIGKILL)."""
         for pid in descendants(self.pid):
-            _kill(pid)
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+
+    async def crash(self) -> None:
+        """Kill the server if it still runs, and wait until it has ended."""
+        if self.running:
+            self.kill()
+            await self.wait()
 
     async def wait(self) -> int:
         """Wait for the end of the process, and return its exit code."""
@@ -190,26 +196,6 @@ def descendants(pid: int) -> list[int]:
         return []
 
 
-def spawned_by(pid: int) -> set[int]:
-    """Return the descendants that Python's multiprocessing started: solvers and background work."""
-    return {child for child in descendants(pid) if "spawn_main" in _command_line(child)}
-
-
-def _command_line(pid: int) -> str:
-    """Return the command line of a process; empty if it has ended."""
-    try:
-        return " ".join(psutil.Process(pid).cmdline())
-    except psutil.NoSuchProcess:
-        return ""
-
-
-def _kill(pid: int) -> None:
-    try:
-        os.kill(pid, signal.SIGKILL)
-    except ProcessLookupError:
-        return
-
-
 def _clean_environment() -> dict[str, str]:
     """Return the environment without GIG_ settings, so that only the flags count. Keep the folder of PostgreSQL."""
     kept = "GIG_POSTGRES_BIN"
@@ -225,6 +211,13 @@ UNLIMITED = (
     *("--calls-per-second", "1000000", "--capacity", "1000000", "--calls-in-flight", "100000"),
     *("--pings-per-second", "10000000"),
 )
+
+
+def city_flags(city: City, policy: str, speed: float, zones: Path) -> tuple[str, ...]:
+    """Return the options of a market for a simulated city. Write the file ``zones``, and a policy beside it."""
+    zones.write_text(city.zones_geojson or '{"type": "FeatureCollection", "features": []}', "utf-8")
+    chosen = policy_for_speed(policy, speed, zones.parent)
+    return "--clock-speed", f"{speed:g}", "--zones", str(zones), "--policy", chosen
 
 
 def scratch_directory() -> Path:
@@ -256,13 +249,6 @@ def empty_database() -> Path:
     return folder / "postgres"
 
 
-def free_port() -> int:
-    """Return a free port of the loopback interface."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
 @asynccontextmanager
 async def running_server(*flags: str) -> AsyncIterator[ServerProcess]:
     """Yield a server with a temporary data directory and without limits for clients.
@@ -277,12 +263,5 @@ async def running_server(*flags: str) -> AsyncIterator[ServerProcess]:
         yield server
         await server.stop()
     finally:
-        await _discard(server, folder)
-
-
-async def _discard(server: ServerProcess, folder: Path) -> None:
-    """Kill a server if it still runs, and delete its data."""
-    if server.running:
-        server.kill()
-        await server.wait()
-    shutil.rmtree(folder, ignore_errors=True)
+        await server.crash()
+        shutil.rmtree(folder, ignore_errors=True)

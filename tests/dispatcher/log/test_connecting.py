@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from dispatcher.log.connecting import Connector, urls_of_hosts
-from load_tests.load.processes.server import free_port
+from services.local.nats import free_port
 from tests.support.hosting import reachable
 
 

@@ -16,7 +16,7 @@ import pytest
 
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.load.processes.cluster import LocalCluster, running_cluster
-from load_tests.load.processes.server import free_port
+from services.local.nats import free_port
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
 from tests.support.tools import require_program

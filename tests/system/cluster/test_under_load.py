@@ -9,7 +9,6 @@ import asyncio
 import os
 import re
 import signal
-from collections import Counter
 from collections.abc import AsyncIterator
 from pathlib import Path
 from time import monotonic
@@ -50,20 +49,8 @@ async def shared_cluster() -> AsyncIterator[BusyCluster]:
 async def cluster(shared_cluster: BusyCluster) -> BusyCluster:
     """Two edges, two workers, three NATS servers and a database, with clients and couriers in two markets."""
     await shared_cluster.until_busy()
-    await failed_calls(shared_cluster)
+    await shared_cluster.failed_calls()
     return shared_cluster
-
-
-async def failed_calls(cluster: BusyCluster) -> Counter[str]:
-    """Return the calls that have failed since the last question.
-
-    Wait for the calls in progress first. A call that one test holds up would otherwise fail during a later test.
-    """
-    await cluster.for_each(lambda load: load.until_responded())
-    failed = sum((times.failed_calls for times in cluster.call_times.values()), Counter[str]())
-    for times in cluster.call_times.values():
-        times.failed_calls.clear()
-    return failed
 
 
 # --- Parts are lost
@@ -79,7 +66,7 @@ async def test_couriers_stay_connected_when_the_worker_of_their_market_is_killed
     async with failover.worker(cluster):
         await cluster.first_responses(monotonic())
     await cluster.until_busy()
-    assert not await failed_calls(cluster)
+    assert not await cluster.failed_calls()
 
 
 async def test_a_market_moves_to_another_worker_while_jetstream_has_no_quorum(cluster: BusyCluster) -> None:
@@ -131,7 +118,7 @@ async def test_no_call_fails_while_a_market_moves_there_and_back(cluster: BusyCl
         await cluster.until_redundant()
         await operations.move(cluster.workers.connection, MARKETS[0], cluster.workers.standbys_of(MARKETS[0])[0])
         await cluster.first_responses(monotonic())
-    assert not await failed_calls(cluster)
+    assert not await cluster.failed_calls()
 
 
 async def test_a_drained_worker_has_passed_all_markets_on(cluster: BusyCluster) -> None:
@@ -139,7 +126,7 @@ async def test_a_drained_worker_has_passed_all_markets_on(cluster: BusyCluster) 
     await operations.drain(cluster.workers.connection, name)
     await cluster.first_responses(monotonic())
     assert name not in {cluster.workers.worker_of(market_id) for market_id in MARKETS}
-    assert not await failed_calls(cluster)
+    assert not await cluster.failed_calls()
     await cluster.restart_worker(name)
 
 
@@ -161,7 +148,7 @@ async def test_no_call_fails_while_edges_are_replaced_if_grpc_repeats_calls_as_d
             await jobs.ListJobs(job_pb.ListJobsRequest(client_id="anna"), metadata=anna)
         await replacing
     await cluster.first_responses(monotonic())
-    assert {call.rpartition(" ")[2] for call in await failed_calls(cluster)} <= {"UNAVAILABLE", "CANCELLED"}
+    assert {call.rpartition(" ")[2] for call in await cluster.failed_calls()} <= {"UNAVAILABLE", "CANCELLED"}
 
 
 async def use(load: LoadScenario) -> None:
@@ -198,7 +185,7 @@ async def test_no_call_fails_while_all_workers_are_replaced_and_calls_are_answer
     """The new workers reach NATS and PostgreSQL through relays, which the test can interrupt."""
     await cluster.add_networks()
     await cluster.first_responses(monotonic())
-    assert not await failed_calls(cluster)
+    assert not await cluster.failed_calls()
     for partition in failover.PARTITIONS.values():
         await cluster.until_busy()
         async with partition(cluster):

@@ -17,9 +17,10 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from load_tests.load.processes.server import ServerProcess, free_port, running_server
+from load_tests.load.processes.server import ServerProcess, running_server
 from services.cli.main import app
 from services.client import AsyncRiderClient, ride
+from services.local.nats import free_port
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "examples"

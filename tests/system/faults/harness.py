@@ -17,9 +17,10 @@ from typer.testing import CliRunner
 
 from dispatcher.log.ack_log import write_ack_log
 from load_tests.load.people.scenario import POLL_S, LoadScenario
-from load_tests.load.processes.server import ServerProcess, data_directory, free_port
+from load_tests.load.processes.server import ServerProcess, data_directory
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.main import app
+from services.local.nats import free_port
 from services.local.postgres import EmbeddedPostgres, postmaster_pid
 from tests.support.patience import patient_policy
 

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator
 import asyncpg
 import pytest
 
-from load_tests.load.processes.server import spawned_by
 from services.local.postgres import EmbeddedPostgres
+from tests.support.processes import spawned_by
 from tests.system.faults.harness import FaultScenario, fault_scenario
 
 

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from load_tests.load.processes.server import descendants, free_port
+from load_tests.load.processes.server import descendants
+from services.local.nats import free_port
 from tests.support.tools import require_program
 
 GIG = str(Path(sys.executable).with_name("gig"))

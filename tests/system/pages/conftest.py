@@ -14,8 +14,9 @@ import pytest
 from playwright.async_api import Browser, CDPSession, Page, ViewportSize, expect
 
 from load_tests.load.demo.demonstration import Demonstration, DemoSettings
-from load_tests.load.processes.server import ServerProcess, data_directory, free_port
+from load_tests.load.processes.server import ServerProcess, data_directory
 from load_tests.research.cities.city import GeneratedCity
+from services.local.nats import free_port
 from tests.support.browser import running_browser
 from tests.support.map_tiles import write_tiles
 from tests.system.pages.desk import Desk

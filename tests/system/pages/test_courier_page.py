@@ -19,8 +19,9 @@ from playwright.async_api import Browser, Request, Route, expect
 from gig.v1 import job_pb2
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.access_service_pb2 import SignOutRequest
-from load_tests.load.processes.server import UNLIMITED, ServerProcess, data_directory, free_port
+from load_tests.load.processes.server import UNLIMITED, ServerProcess, data_directory
 from services.client import AsyncOperatorClient, AsyncRiderClient, Job, JobSpec, delivery, place
+from services.local.nats import free_port
 from tests.support.browser import check_accessible
 from tests.system.pages.phone import Phone, phone_with
 

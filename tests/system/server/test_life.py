@@ -28,13 +28,14 @@ from dispatcher.measures import Measures, Reading
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory, running_server, spawned_by
+from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory, running_server
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, postmaster_pid
 from services.runtime.metrics import PortTaken
 from tests.dispatcher.measures.recomputed import values
 from tests.support.hosting import running_postgres
 from tests.support.patience import patient_policy
+from tests.support.processes import spawned_by
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
 from tests.system.in_process import ServerTask
