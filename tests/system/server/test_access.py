@@ -12,6 +12,7 @@ import pytest
 from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher import policy
+from dispatcher.core.validation import violations_of
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
@@ -184,9 +185,11 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         return requests[path]
     message = GetMessageClass(METHODS[path].input_type)()
     fields = {"request_id": "cross", "job_id": job_id, "client_id": person, "courier_id": person, "person_id": person}
-    for field in message.DESCRIPTOR.fields:
-        if field.name in fields:
-            setattr(message, field.name, fields[field.name])
+    fields |= dict.fromkeys(METHOD_TABLE[path].access.subjects - {"vendor_id"}, person)
+    for name in fields.keys() & set(message.DESCRIPTOR.fields_by_name):
+        setattr(message, name, fields[name])
+    for name, _ in violations_of(message):  # a required text
+        setattr(message, name, "x")
     return message
 
 
