@@ -14,7 +14,7 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 @pytest.mark.parametrize("path", REMOVED)
-def test_a_file_with_a_removed_parameter_is_told_to_delete_it(path: str) -> None:
+def test_a_file_with_a_removed_parameter_is_refused_with_advice(path: str) -> None:
     with pytest.raises(PolicyError, match="no longer exists: delete it") as refused:
         policy.parse(f'extends = "plain"\n{path} = 1', "mine")
     assert all(path.startswith(field) for field, _ in refused.value.violations)
