@@ -219,7 +219,7 @@ class DamagedLog(DispatchError):
         super().__init__(
             "LOG_UNFOLDABLE",
             f"event {sequence} ({kind}) on the log of market {market_id!r} cannot be applied ({where}): "
-            + remedy_for_damage(sequence),
+            f"{remedy_for_damage(sequence)}",
             market_id=market_id,
             sequence=str(sequence),
         )
