@@ -12,8 +12,8 @@ export const signedIn = (token) => (next) => (request) => {
 
 export async function orderAndCancel(transport) {
   const jobs = createClient(JobService, transport);
-  const clientId = "ann",
-    id = () => crypto.randomUUID();
+  const clientId = "ann";
+  const id = () => crypto.randomUUID();
   const spec = {
     kind: JobKind.RIDE,
     pickup: { position: { latitude: 40.7527, longitude: -73.9772 } },

@@ -21,16 +21,17 @@ import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
 
-const { state, link } = shift,
-  problem = $("problem");
+const { state, link } = shift;
+const problem = $("problem");
 // Every so many seconds the page sends its position and rings for an open question. At rest, it sends less often.
-const TURN_S = 5,
-  AT_REST_S = 20;
+const TURN_S = 5;
+const AT_REST_S = 20;
 // The keys of the stop that the courier has chosen to do first, and of the one on the screen.
-let chosenStop,
-  shownStop,
-  isStopped = false;
-// The id of the last question that the courier saw while they had stops. Its answers never take the place of a stop's buttons.
+let chosenStop;
+let shownStop;
+let isStopped = false;
+// The id of the last question that the courier saw while they had stops. Its answers never take the place of a stop's
+// buttons.
 let askedEnRoute;
 
 // --- the shift
@@ -41,14 +42,15 @@ const vehicle = () =>
   );
 
 async function goOnline() {
-  const vehicleType = vehicle(),
-    last = state.work.courier?.profile,
-    position = await device.locate();
+  const vehicleType = vehicle();
+  const last = state.work.courier?.profile;
+  const position = await device.locate();
   await shift.sync(); // the end of the last shift may still wait
   await act("GoOnline", {
     online: { profile: { vehicleType, skills: last?.skills }, position, clientTime: timestamp(Date.now() / 1000) },
   });
-  for (const { text } of state.notices.filter(({ tone }) => tone === "warn")) await shift.dismiss(text); // they are about the last shift
+  // They are about the last shift.
+  for (const { text } of state.notices.filter(({ tone }) => tone === "warn")) await shift.dismiss(text);
 }
 
 const goOffline = () => shift.report("GoOffline", {});
@@ -98,7 +100,9 @@ const waitingCard = () =>
     el("p", { class: "quiet" }, gettext("You are online. The phone rings when an offer comes.")),
   );
 
-/** Without a network it is no link, because an installed page has no button that leads back from the browser's error. */
+/**
+ * Without a network it is no link, because an installed page has no button that leads back from the browser's error.
+ */
 const earningsLink = () =>
   el(
     "a",
@@ -110,7 +114,10 @@ const earningsLink = () =>
 
 // --- drawing
 
-/** Make an element show parts: [key, data, create], or a false value. A part is created again only when its data changes. */
+/**
+ * Make an element show parts: [key, data, create], or a false value. A part is created again only when its data
+ * changes.
+ */
 const show = (id, ...parts) =>
   showItems(
     $(id),
@@ -168,8 +175,8 @@ function drawAlerts(isOnline) {
     isOnline && shift.isClosing() && warning(gettext("Your shift ends with your last job.")),
     ...state.notices.map((notice) => [notice.text, notice, () => noticeCard(notice)]),
   );
-  const count = outbox.entries.filter(({ method }) => method).length,
-    waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
+  const count = outbox.entries.filter(({ method }) => method).length;
+  const waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
   const text = [link.isAway && gettext("No connection."), count && waiting].filter(Boolean).join(" ");
   if ($("unsent").textContent !== text) $("unsent").textContent = text;
   $("unsent").className = link.isAway ? "notice warn" : "quiet";
@@ -177,11 +184,11 @@ function drawAlerts(isOnline) {
 
 /** Draw the next visit and the later ones, and return the next one. */
 function drawRoute(isOnline, hasQuestion) {
-  const visits = visitsOf(shift.openStops()),
-    stops = visits.flat(),
-    canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
-  const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0],
-    later = visits.filter((visit) => visit !== next);
+  const visits = visitsOf(shift.openStops());
+  const stops = visits.flat();
+  const canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
+  const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0];
+  const later = visits.filter((visit) => visit !== next);
   const idle = isOnline ? ["waiting", null, waitingCard] : ["start", state.policy.vehicles, startCard];
   show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && idle);
   const choose = (visit) =>
@@ -241,15 +248,15 @@ function draw() {
   }
   if (isStopped || !state.work || !state.policy) return;
   // Without a network nobody can answer.
-  const isOnline = shift.isOnline(),
-    question = !link.isAway && openQuestion(state.work),
-    { reservationOffers = [], reservedJobs = [] } = state.work;
+  const isOnline = shift.isOnline();
+  const question = !link.isAway && openQuestion(state.work);
+  const { reservationOffers = [], reservedJobs = [] } = state.work;
   device.follow(isOnline && !shift.isWatching, () => {
     recordPosition();
     draw();
   });
-  const reserved = (job) => [job.jobId, job, () => reservationCard(job)],
-    toConfirm = reservedJobs.filter(needsConfirmation);
+  const reserved = (job) => [job.jobId, job, () => reservationCard(job)];
+  const toConfirm = reservedJobs.filter(needsConfirmation);
   const next = drawRoute(isOnline, Boolean(question));
   if (next && question) askedEnRoute = question.id;
   const hasAnswers = question?.id === askedEnRoute;
@@ -284,8 +291,8 @@ let recorded = { position: null, time: 0 };
 
 /** Keep the position for the server, if the last one is old enough. */
 function recordPosition() {
-  const { position } = device.place,
-    time = performance.now() / 1000;
+  const { position } = device.place;
+  const time = performance.now() / 1000;
   if (!position || (recorded.position && time - recorded.time < (position === recorded.position ? AT_REST_S : TURN_S)))
     return;
   recorded = { position, time };
@@ -351,12 +358,15 @@ function startWatching() {
   return shift.watch();
 }
 
-/** Show the last courier's work at once, because the sign-in needs a network. Nothing is sent until the server knows the viewer. */
+/**
+ * Show the last courier's work at once, because the sign-in needs a network. Nothing is sent until the server knows the
+ * viewer.
+ */
 async function start() {
-  const market = marketInAddress(),
-    key = `courier ${market}`,
-    last = location.hash ? null : localStorage.getItem(key),
-    opening = last && open(last);
+  const market = marketInAddress();
+  const key = `courier ${market}`;
+  const last = location.hash ? null : localStorage.getItem(key);
+  const opening = last && open(last);
   const forget = async () => {
     localStorage.removeItem(key);
     if (last) {

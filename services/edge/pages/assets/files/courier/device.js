@@ -3,13 +3,13 @@ import { gettext } from "/assets/shared/language.js";
 
 // --- the position
 
-const PRECISE = { enableHighAccuracy: true },
-  FIRST_POSITION_MS = 30_000;
+const PRECISE = { enableHighAccuracy: true };
+const FIRST_POSITION_MS = 30_000;
 
 /** `position`: where the phone is, or null if that is not known now. `problem`: why not, and what to do. */
 export const place = { position: null, problem: "" };
-let watch = null,
-  screenLock = null;
+let watch = null;
+let screenLock = null;
 
 const positionOf = ({ coords }) => ({
   latitude: Number(coords.latitude.toFixed(6)),
@@ -33,7 +33,10 @@ export const locate = () =>
     );
   });
 
-/** Start or stop to follow the position and to keep the screen on. A hidden page gets no positions, so its last one no longer counts. */
+/**
+ * Start or stop to follow the position and to keep the screen on. A hidden page gets no positions, so its last one no
+ * longer counts.
+ */
 export function follow(isWanted, changed) {
   const follows = isWanted && !document.hidden;
   if (follows === (watch !== null)) return;
@@ -67,8 +70,8 @@ export function navigationTo({ latitude = 0, longitude = 0 }) {
 
 // --- sound
 
-const NOTES_HZ = [880, 1175, 1568],
-  NOTE_S = 0.16;
+const NOTES_HZ = [880, 1175, 1568];
+const NOTE_S = 0.16;
 let audio = null;
 
 // Browsers play sound only after a tap or a key.
@@ -89,9 +92,9 @@ export function ring() {
   navigator.vibrate?.([250, 100, 250]);
   if (audio.state !== "running") return;
   for (const [index, frequency] of NOTES_HZ.entries()) {
-    const start = audio.currentTime + index * NOTE_S,
-      note = new OscillatorNode(audio, { frequency, type: "triangle" }),
-      volume = new GainNode(audio);
+    const start = audio.currentTime + index * NOTE_S;
+    const note = new OscillatorNode(audio, { frequency, type: "triangle" });
+    const volume = new GainNode(audio);
     volume.gain.setValueAtTime(0.7, start).exponentialRampToValueAtTime(0.01, start + 2 * NOTE_S);
     note.connect(volume).connect(audio.destination);
     note.start(start);

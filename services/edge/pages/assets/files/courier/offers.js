@@ -21,11 +21,11 @@ export async function act(method, request) {
 
 /** Ask before an action that cannot be undone. */
 export function confirmAction(title, sentence, work) {
-  const problem = errorLine(),
-    onsubmit = attempting(problem, async () => {
-      await work();
-      dialog.close();
-    });
+  const problem = errorLine();
+  const onsubmit = attempting(problem, async () => {
+    await work();
+    dialog.close();
+  });
   const dialog = openDialog(
     title,
     el("form", { onsubmit }, el("p", {}, sentence), problem, el("button", { class: "primary large" }, title)),
@@ -70,16 +70,19 @@ const leg = (metres, duration) => `${distance(Number(metres ?? 0))} · ${minutes
 const step = (title, ...details) =>
   el("li", {}, el("strong", {}, title), el("div", { class: "quiet" }, details.filter(Boolean).join(" · ")));
 
-/** Return the seconds from a job's pickup to its drop-off. The plan has them for this courier's vehicle; the job has those of its price. */
+/**
+ * Return the seconds from a job's pickup to its drop-off. The plan has them for this courier's vehicle; the job has
+ * those of its price.
+ */
 function tripSeconds({ jobId, tripDuration }, plan) {
   const times = plan.filter((stop) => stop.jobId === jobId).map((stop) => epoch(stop.expectedTime));
   return times.length > 1 ? times.at(-1) - times[0] : seconds(tripDuration);
 }
 
 function offeredJob(job, isAlone, plan = []) {
-  const ready = job.expectedReadyTime ?? job.pickupAfter,
-    { persons, parcels } = job.load ?? {},
-    stops = job.stopAreas?.length;
+  const ready = job.expectedReadyTime ?? job.pickupAfter;
+  const { persons, parcels } = job.load ?? {};
+  const stops = job.stopAreas?.length;
   const areas = new Set([...(job.stopAreas ?? []), job.destinationArea].filter((area) => area && !CELL.test(area)));
   return el(
     "ol",
@@ -111,7 +114,10 @@ const question = (title, until, amount, ...content) =>
     ...content,
   );
 
-/** Create the answers for a card. They come before its details, so that a long card keeps them away from the bottom of the screen. */
+/**
+ * Create the answers for a card. They come before its details, so that a long card keeps them away from the bottom of
+ * the screen.
+ */
 function answersInCard(subject) {
   const problem = errorLine();
   return [answers(subject, problem), problem];
@@ -134,8 +140,8 @@ export function offerCard({ offerId, jobs, pay, plan, expireTime, pickupDistance
 }
 
 export function changeCard({ number, change }, hasAnswers) {
-  const { before, after, spec, expireTime } = change,
-    trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
+  const { before, after, spec, expireTime } = change;
+  const trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
   return question(
     gettext("The client wants to change job #{number}", { number }),
     expireTime,
@@ -172,9 +178,9 @@ export function reservationOfferCard(offer) {
 export const needsConfirmation = (job) => job.reservation.state === "RESERVATION_STATE_CONFIRMING";
 
 export function reservationCard(job) {
-  const { jobId, number, spec, pay, reservation } = job,
-    problem = errorLine(),
-    title = gettext("Job #{number} at {time}", { number, time: shortTime(spec.pickupAfter) });
+  const { jobId, number, spec, pay, reservation } = job;
+  const problem = errorLine();
+  const title = gettext("Job #{number} at {time}", { number, time: shortTime(spec.pickupAfter) });
   const giveBack = () =>
     confirmAction(gettext("Give back"), gettext("Job #{number} then goes to other couriers.", { number }), () =>
       act("GiveBackReservation", { jobId }),
@@ -183,33 +189,25 @@ export function reservationCard(job) {
     reservation.state === "RESERVATION_STATE_CONFIRMED"
       ? badge(gettext("confirmed"), "good")
       : badge(gettext("reserved"), "info");
+  const isAsked = needsConfirmation(job);
+  const heading = el(
+    "div",
+    { class: "title" },
+    el("h2", {}, title),
+    isAsked ? countdown(reservation.confirmByTime) : status,
+  );
+  const pickup = step(placeName(spec.pickup));
+  const dropoff = step(placeName(spec.dropoff), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total));
+  const confirm = attempting(problem, () => act("ConfirmReservation", { jobId }));
+  const buttons = el("div", { class: "pair" }, button(gettext("Give back"), giveBack));
+  if (isAsked) buttons.append(button(gettext("Confirm"), confirm, { class: "primary large" }));
   return el(
     "section",
-    { class: `card stack ${needsConfirmation(job) ? "question" : ""}`, "aria-label": title },
-    el(
-      "div",
-      { class: "title" },
-      el("h2", {}, title),
-      needsConfirmation(job) ? countdown(reservation.confirmByTime) : status,
-    ),
-    el(
-      "ol",
-      { class: "steps" },
-      step(placeName(spec.pickup)),
-      step(placeName(spec.dropoff), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total)),
-    ),
-    needsConfirmation(job) && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")),
+    { class: `card stack ${isAsked ? "question" : ""}`, "aria-label": title },
+    heading,
+    el("ol", { class: "steps" }, pickup, dropoff),
+    isAsked && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")),
     problem,
-    el(
-      "div",
-      { class: "pair" },
-      button(gettext("Give back"), giveBack),
-      needsConfirmation(job) &&
-        button(
-          gettext("Confirm"),
-          attempting(problem, () => act("ConfirmReservation", { jobId })),
-          { class: "primary large" },
-        ),
-    ),
+    buttons,
   );
 }

@@ -3,24 +3,27 @@ import { ask, requestId } from "/assets/shared/calls.js";
 import { timestamp } from "/assets/shared/formats.js";
 
 // Enough for a photo at 100 kbit/s, and for any other call.
-const PHOTO_MS = 180_000,
-  CALL_MS = 20_000;
+const PHOTO_MS = 180_000;
+const CALL_MS = 20_000;
 // A batch of this many positions fits into one request.
 const BATCH = 500;
 // Errors after which the same request can succeed. A response without a code comes from a proxy.
 const PASSING = [undefined, "unavailable", "deadline_exceeded", "resource_exhausted", "unauthenticated"];
-const STORE = "records",
-  STATE = "state";
+const STORE = "records";
+const STATE = "state";
 
-/** The entries, in the order in which they leave. Each has `positions`, or a `method` and its `request`.
+/**
+ * The entries, in the order in which they leave. Each has `positions`, or a `method` and its `request`.
  *
- * `isSent`: the server has carried it out. It stays until the page has read the resulting state, and its request id makes a repetition harmless.
- * `hasWrongCode`: it waits for the right code, and holds up the later entries about its `jobId`. */
+ * `isSent`: the server has carried it out. It stays until the page has read the resulting state, and its request id
+ * makes a repetition harmless. `hasWrongCode`: it waits for the right code, and holds up the later entries about its
+ * `jobId`.
+ */
 export let entries = [];
-let database,
-  courierId,
-  lastKey = 0,
-  sending = null;
+let database;
+let courierId;
+let lastKey = 0;
+let sending = null;
 
 const resultOf = (request) =>
   new Promise((resolve, reject) => {
@@ -43,8 +46,8 @@ export async function open(market, id) {
   const opening = indexedDB.open(`courier ${market} ${id}`);
   opening.onupgradeneeded = () => opening.result.createObjectStore(STORE);
   [database, courierId] = [await resultOf(opening), id];
-  const store = database.transaction(STORE).objectStore(STORE),
-    state = resultOf(store.get(STATE));
+  const store = database.transaction(STORE).objectStore(STORE);
+  const state = resultOf(store.get(STATE));
   entries = await resultOf(store.getAll(IDBKeyRange.bound(0, Infinity)));
   lastKey = entries.at(-1)?.key ?? 0;
   return state;
@@ -89,7 +92,10 @@ export async function add(method, request, about = {}) {
   }
 }
 
-/** Keep a position with the present time. Positions and reports leave in their order, because the server checks each report against them. */
+/**
+ * Keep a position with the present time. Positions and reports leave in their order, because the server checks each
+ * report against them.
+ */
 export function addPosition({ latitude, longitude }) {
   const last = entries.at(-1);
   if (!last?.positions || last === sending || last.positions.length === BATCH)
@@ -99,8 +105,8 @@ export function addPosition({ latitude, longitude }) {
 }
 
 function batchOf(positions) {
-  const start = Math.min(...positions.map(({ time }) => time)),
-    now = Date.now();
+  const start = Math.min(...positions.map(({ time }) => time));
+  const now = Date.now();
   // Without a time, a position counts as now, whatever the phone's clock shows.
   const times =
     now - start < 1000
@@ -126,39 +132,48 @@ export function correctCode(entry, code) {
 /** Remove a report, and the later ones about its job. */
 export const discard = (entry) => remove(entries.filter(({ key, jobId }) => key >= entry.key && jobId === entry.jobId));
 
-/** Send the entries in order. ``refused(entry, problem)``: runs for a report that the server refuses. Throws if the rest must wait. */
+/** Return whether an entry is held back by an earlier report. ``heldJobs``: the ids of the jobs with such reports. */
+function isHeld(entry, heldJobs) {
+  // The end of the shift would take a job from the courier whose pickup the server does not know yet.
+  if (entry.method === "GoOffline" && heldJobs.size) return true;
+  return heldJobs.has(entry.jobId);
+}
+
+async function deliver(entry) {
+  if (entry.positions) {
+    await call("ReportLocations", { locations: batchOf(entry.positions) });
+    await remove([entry]);
+  } else {
+    await call(entry.method, entry.request);
+    entry.isSent = true;
+  }
+}
+
+/** Keep or drop an entry that the server has not accepted. Returns whether later reports about its job must wait. */
+async function handleProblem(entry, problem, refused) {
+  const reason = reasonOf(problem);
+  if (reason === "TOO_MANY_CODES") return true;
+  if (PASSING.includes(problem.code)) throw problem;
+  if (reason === "WRONG_CODE") entry.hasWrongCode = true;
+  if (entry.jobId) await refused(entry, problem);
+  await (entry.hasWrongCode ? keep(entry) : remove([entry]));
+  return reason === "WRONG_CODE";
+}
+
+/**
+ * Send the entries in order. ``refused(entry, problem)``: runs for a report that the server refuses. Throws if the rest
+ * must wait.
+ */
 export async function flush(refused) {
   const heldJobs = new Set();
   for (const entry of [...entries]) {
     if (entry.hasWrongCode) heldJobs.add(entry.jobId);
-    // The end of the shift would take a job from the courier whose pickup the server does not know yet.
-    if (
-      entry.isSent ||
-      heldJobs.has(entry.jobId) ||
-      (heldJobs.size && entry.method === "GoOffline") ||
-      !entries.includes(entry)
-    )
-      continue;
+    if (entry.isSent || isHeld(entry, heldJobs) || !entries.includes(entry)) continue;
     sending = entry;
     try {
-      await (entry.positions
-        ? call("ReportLocations", { locations: batchOf(entry.positions) })
-        : call(entry.method, entry.request));
-      if (entry.positions) await remove([entry]);
-      else entry.isSent = true;
+      await deliver(entry);
     } catch (problem) {
-      const reason = reasonOf(problem);
-      if (reason === "TOO_MANY_CODES") {
-        heldJobs.add(entry.jobId);
-        continue;
-      }
-      if (PASSING.includes(problem.code)) throw problem;
-      if (reason === "WRONG_CODE") {
-        entry.hasWrongCode = true;
-        heldJobs.add(entry.jobId);
-      }
-      if (entry.jobId) await refused(entry, problem);
-      await (entry.hasWrongCode ? keep(entry) : remove([entry]));
+      if (await handleProblem(entry, problem, refused)) heldJobs.add(entry.jobId);
     } finally {
       sending = null;
     }

@@ -1,9 +1,10 @@
-// Fields for the proofs of a stop. Each has an `element` for a form, and `read()`, which returns a code or an image in base64.
+// Fields for the proofs of a stop. Each has an `element` for a form, and `read()`, which returns a code or an image in
+// base64.
 import { button, el, field, icon } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
-const LONGEST_SIDE = 1600,
-  QUALITY = 0.75;
+const LONGEST_SIDE = 1600;
+const QUALITY = 0.75;
 const base64Of = (canvas, type) => canvas.toDataURL(type, QUALITY).split(",")[1];
 
 export function codeField() {
@@ -22,14 +23,17 @@ export function codeField() {
   };
 }
 
-/** A copy on a canvas is smaller than the camera's file, and lacks its metadata, such as the position. ``read`` is empty without a photo. */
+/**
+ * A copy on a canvas is smaller than the camera's file, and lacks its metadata, such as the position. ``read`` is empty
+ * without a photo.
+ */
 export function photoField(isRequired = true) {
   const canvas = el("canvas", { class: "photo", role: "img", "aria-label": gettext("Your photo"), hidden: true });
   let drawn = Promise.resolve();
   const draw = async ([file]) => {
     canvas.hidden = true;
-    const image = await createImageBitmap(file),
-      scale = Math.min(1, LONGEST_SIDE / Math.max(image.width, image.height));
+    const image = await createImageBitmap(file);
+    const scale = Math.min(1, LONGEST_SIDE / Math.max(image.width, image.height));
     Object.assign(canvas, { width: image.width * scale, height: image.height * scale, hidden: false });
     canvas.getContext("2d").drawImage(image, 0, 0, canvas.width, canvas.height);
   };
@@ -61,14 +65,14 @@ export function photoField(isRequired = true) {
 /** People who cannot draw type their name, which the picture then shows. */
 export function signatureField() {
   const canvas = el("canvas", {
-      class: "signature",
-      width: 700,
-      height: 380,
-      role: "img",
-      "aria-label": gettext("Signature"),
-    }),
-    pen = canvas.getContext("2d"),
-    name = el("input", { maxlength: 60, autocomplete: "off" });
+    class: "signature",
+    width: 700,
+    height: 380,
+    role: "img",
+    "aria-label": gettext("Signature"),
+  });
+  const pen = canvas.getContext("2d");
+  const name = el("input", { maxlength: 60, autocomplete: "off" });
   let isSigned = false;
   const clear = () => {
     pen.fillStyle = "white";

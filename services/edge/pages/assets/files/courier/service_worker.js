@@ -1,21 +1,21 @@
 // Open the courier's page without a network. With one, the page and its files always come from the server.
-const PAGE = "/courier",
-  CACHE = "courier",
-  PATIENCE_MS = 5000;
+const PAGE = "/courier";
+const CACHE = "courier";
+const PATIENCE_MS = 5000;
 const TRANSLATIONS = ["/assets/messages.fr.json", "/assets/messages.de.json"];
 // The windows that got the stored page. They get the stored files too, so that versions do not mix.
 const withStoredPage = new Set();
 
 /** Store the page with all files that it names. The cache gets all of them or none. */
 async function store() {
-  const page = await (await fetch(PAGE)).text(),
-    files = [...page.matchAll(/"(\/assets\/[^"]+)"/g)].map(([, path]) => path);
+  const page = await (await fetch(PAGE)).text();
+  const files = [...page.matchAll(/"(\/assets\/[^"]+)"/g)].map(([, path]) => path);
   await (await caches.open(CACHE)).addAll([...new Set([PAGE, ...files, ...TRANSLATIONS])]);
 }
 
 async function openPage(event) {
-  const fresh = fetch(event.request),
-    stored = await caches.match(PAGE);
+  const fresh = fetch(event.request);
+  const stored = await caches.match(PAGE);
   const response = await Promise.race([
     fresh.catch(() => null),
     new Promise((resolve) => {

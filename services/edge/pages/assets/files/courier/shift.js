@@ -7,18 +7,21 @@ import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 
 // A stream that a change of the network has cut looks like a quiet one, so the page renews it.
-const STREAM_MS = 120_000,
-  LONGEST_RETRY_MS = 8000;
-const EXPLANATION_MS = 5000,
-  SIGN_IN_MS = 4000,
-  WATCH_MS = 500;
+const STREAM_MS = 120_000;
+const LONGEST_RETRY_MS = 8000;
+const EXPLANATION_MS = 5000;
+const SIGN_IN_MS = 4000;
+const WATCH_MS = 500;
 if (new URLSearchParams(location.search).has("watch")) sessionStorage.setItem("watch", "1");
 /** After ?watch in its address, this tab only shows the work that another app does, such as a simulated courier's. */
 export const isWatching = Boolean(sessionStorage.getItem("watch"));
 // How many numbers of jobs the phone remembers, for notices about jobs that have ended.
 const NUMBERS = 50;
 
-/** `work`: the response of GetCourier. `behindMs`: how far the phone's clock is behind the server's. `numbers`: [id, number] of recent jobs. */
+/**
+ * `work`: the response of GetCourier. `behindMs`: how far the phone's clock is behind the server's. `numbers`: [id,
+ * number] of recent jobs.
+ */
 export const state = {
   work: null,
   policy: null,
@@ -31,10 +34,10 @@ export const state = {
 };
 /** `isAway`: the last attempt to reach the server has failed. `isElsewhere`: another phone or window has taken over. */
 export const link = { isAway: false, hasStream: false, isElsewhere: false };
-let courierId,
-  changed,
-  isConnected = false,
-  closeStream = () => {};
+let courierId;
+let changed;
+let isConnected = false;
+let closeStream = () => {};
 // The ids of jobs that the stream has reported as cancelled, and the explanations of open offers by id.
 const cancelled = new Set();
 export const reasons = new Map();
@@ -69,8 +72,8 @@ export function openStops() {
     outbox.entries.some((entry) => entry.effect === effect && entry[field] === value);
   const stops = (state.work?.courier?.plan ?? [])
     .map((stop) => {
-      const job = state.work.jobs.find(({ jobId }) => jobId === stop.jobId),
-        key = `${stop.jobId} ${stop.kind} ${stop.number ?? 0}`;
+      const job = state.work.jobs.find(({ jobId }) => jobId === stop.jobId);
+      const key = `${stop.jobId} ${stop.kind} ${stop.number ?? 0}`;
       const arrival = {
         STOP_KIND_PICKUP: job.state === "JOB_STATE_AT_PICKUP",
         STOP_KIND_DROPOFF: job.dropoffArriveTime,
@@ -86,7 +89,10 @@ export function openStops() {
 
 // --- notices
 
-/** Show a text until the courier closes it. ``tone``: as for a badge. ``decisionId``: the decision that it is about, if any. */
+/**
+ * Show a text until the courier closes it. ``tone``: as for a badge. ``decisionId``: the decision that it is about, if
+ * any.
+ */
 function notify(text, tone = "info", decisionId = "") {
   state.notices = [{ text, tone, decisionId, time: now() }, ...state.notices.filter((notice) => notice.text !== text)];
 }
@@ -109,8 +115,8 @@ async function showNotice({ text, decisionId, device }) {
     notify(gettext("Another phone was connected for you. If it is not yours, call an operator."), "warn");
   if (device) return; // GetCourier says whether the position is too old
   // A notice about a review or a rating says something else than its decision.
-  const decision = decisionId ? await explained(decisionId) : undefined,
-    sentence = decision && !decision.review && !decision.rating ? decision.sentence : text;
+  const decision = decisionId ? await explained(decisionId) : undefined;
+  const sentence = decision && !decision.review && !decision.rating ? decision.sentence : text;
   if (sentence === "You are offline now.") return; // showLosses says it, unless the courier has asked for it
   const readable = state.numbers.reduce(
     (all, [jobId, number]) => all.replaceAll(jobId, `#${number}`),
@@ -164,8 +170,8 @@ let earningsAfter = "";
 
 /** Read today's earnings if they may have changed. */
 async function readEarnings() {
-  const date = localDate(now()),
-    { jobsCompleted, shiftPayMinorUnits, state: phase } = state.work.courier ?? {};
+  const date = localDate(now());
+  const { jobsCompleted, shiftPayMinorUnits, state: phase } = state.work.courier ?? {};
   const after = [date, jobsCompleted, shiftPayMinorUnits, phase, state.notices[0]?.time].join();
   if (after === earningsAfter) return;
   state.earnings = (
@@ -192,9 +198,9 @@ async function readPolicy() {
 async function readState() {
   const sent = outbox.entries.filter(({ isSent }) => isSent);
   const work = await outbox.call("GetCourier").catch((problem) => {
-    if (problem.code === "not_found") return {};
+    if (problem.code === "not_found") return {}; // never online yet
     throw problem;
-  }); // never online yet
+  });
   if (work.livePosition)
     state.behindMs = (epoch(work.livePosition.time) + seconds(work.livePosition.age)) * 1000 - Date.now();
   if (!isWatching) showLosses(work, sent);
@@ -219,19 +225,18 @@ async function readState() {
 
 function setAway(isAway) {
   link.isAway = isAway;
-  showConnection(
-    ...(isAway
-      ? ["away", gettext("reconnecting…")]
-      : isConnected
-        ? ["live", gettext("connected")]
-        : ["", gettext("connecting…")]),
-  );
+  if (isAway) showConnection("away", gettext("reconnecting…"));
+  else if (isConnected) showConnection("live", gettext("connected"));
+  else showConnection("", gettext("connecting…"));
 }
 
-let running = Promise.resolve(),
-  next = null;
+let running = Promise.resolve();
+let next = null;
 
-/** Send what waits, then read the state. One turn runs at a time, so that a state never misses a report that has left the outbox. */
+/**
+ * Send what waits, then read the state. One turn runs at a time, so that a state never misses a report that has left
+ * the outbox.
+ */
 export function sync() {
   const turn = async () => {
     next = null;
@@ -289,9 +294,9 @@ export async function connect() {
   isConnected = true;
   sync();
   for (let failures = 0; !link.isElsewhere; failures++) {
-    const { resumeToken, lastReceived } = state,
-      open = new AbortController(),
-      timer = setTimeout(() => open.abort(), STREAM_MS);
+    const { resumeToken, lastReceived } = state;
+    const open = new AbortController();
+    const timer = setTimeout(() => open.abort(), STREAM_MS);
     closeStream = () => open.abort();
     try {
       for await (const message of stream(

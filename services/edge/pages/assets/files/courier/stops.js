@@ -19,22 +19,25 @@ import { placeName, shortTime, timestamp } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
 
-const CODE = "PROOF_KIND_CODE",
-  PHOTO = "PROOF_KIND_PHOTO";
+const CODE = "PROOF_KIND_CODE";
+const PHOTO = "PROOF_KIND_PHOTO";
 const PROOFS = {
   [CODE]: [gettext("a code"), codeField],
   [PHOTO]: [gettext("a photo"), photoField],
   PROOF_KIND_SIGNATURE: [gettext("a signature"), signatureField],
 };
 
-/** Return an open stop in one form for all its kinds: the fields of a Stop, its `name`, and [step, label] of its two reports. */
+/**
+ * Return an open stop in one form for all its kinds: the fields of a Stop, its `name`, and [step, label] of its two
+ * reports.
+ */
 function described(stop) {
-  const { job, kind, number = 0 } = stop,
-    { spec } = job,
-    isRide = spec.kind === "JOB_KIND_RIDE",
-    isReturn = job.followUp?.kind === "FOLLOW_UP_KIND_RETURN";
-  const arrived = gettext("Arrived"),
-    delivered = isRide ? gettext("Dropped off") : gettext("Delivered");
+  const { job, kind, number = 0 } = stop;
+  const { spec } = job;
+  const isRide = spec.kind === "JOB_KIND_RIDE";
+  const isReturn = job.followUp?.kind === "FOLLOW_UP_KIND_RETURN";
+  const arrived = gettext("Arrived");
+  const delivered = isRide ? gettext("Dropped off") : gettext("Delivered");
   const ofKind = {
     STOP_KIND_PICKUP: () => ({
       name: gettext("Pickup"),
@@ -69,8 +72,8 @@ function described(stop) {
 
 /** Group open stops into visits. A visit is a list of consecutive pickups at one position, or of one other stop. */
 export function visitsOf(stops) {
-  const visits = [],
-    isSame = (a, b) => a.latitude === b.latitude && a.longitude === b.longitude;
+  const visits = [];
+  const isSame = (a, b) => a.latitude === b.latitude && a.longitude === b.longitude;
   for (const stop of stops.map(described)) {
     const last = visits.at(-1)?.[0];
     if (stop.isPickup && last?.isPickup && isSame(stop.place.position, last.place.position)) visits.at(-1).push(stop);
@@ -129,18 +132,20 @@ async function finish(stop, proof) {
   await reportStep([stop], stop.end, ending(stop), stop.proof === CODE ? { code: proof } : {});
 }
 
-/** Report the end of the ticked stops that need no proof and no cash. If there are none, ask for those of the first one. */
+/**
+ * Report the end of the ticked stops that need no proof and no cash. If there are none, ask for those of the first one.
+ */
 async function askToFinish(visit) {
-  const ticked = visit.filter(({ key }) => visit.length === 1 || !notReady.has(key)),
-    plain = ticked.filter(({ proof, cash }) => !proof && !cash),
-    [stop] = ticked;
+  const ticked = visit.filter(({ key }) => visit.length === 1 || !notReady.has(key));
+  const plain = ticked.filter(({ proof, cash }) => !proof && !cash);
+  const [stop] = ticked;
   if (!stop) throw new Error(gettext("Tick the jobs that you have picked up."));
   if (plain.length) {
     await reportStep(plain, stop.end, ending(stop));
     return;
   }
-  const proof = stop.proof ? PROOFS[stop.proof][1]() : null,
-    problem = errorLine();
+  const proof = stop.proof ? PROOFS[stop.proof][1]() : null;
+  const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
     await finish(stop, await proof?.read());
     dialog.close();
@@ -157,7 +162,10 @@ async function askToFinish(visit) {
   );
 }
 
-/** Return the failures that a courier can report at a stop: [label, consequence, step, effect, more fields of the report]. */
+/**
+ * Return the failures that a courier can report at a stop: [label, consequence, step, effect, more fields of the
+ * report].
+ */
 function failuresAt(stop) {
   if (stop.isPickup) {
     const noShow = [
@@ -196,13 +204,13 @@ function failuresAt(stop) {
 }
 
 function askForFailure(stop) {
-  const failures = failuresAt(stop).filter(Boolean),
-    reason = el("input", { maxlength: 200, autocomplete: "off" }),
-    photo = stop.isPickup || stop.isRide ? null : photoField(false),
-    problem = errorLine();
+  const failures = failuresAt(stop).filter(Boolean);
+  const reason = el("input", { maxlength: 200, autocomplete: "off" });
+  const photo = stop.isPickup || stop.isRide ? null : photoField(false);
+  const problem = errorLine();
   const onsubmit = attempting(problem, async ({ target }) => {
-    const [label, , step, effect, more] = failures[new FormData(target).get("failure")],
-      content = await photo?.read();
+    const [label, , step, effect, more] = failures[new FormData(target).get("failure")];
+    const content = await photo?.read();
     if (content) await addProof(stop, PHOTO, content);
     await reportStep([stop], [step, label], effect, { reason: reason.value, ...more });
     dialog.close();
@@ -246,8 +254,8 @@ function askForFailedJob(visit) {
 
 /** Create the buttons of a visit. ``problem``: the line for errors. */
 export function visitControls(visit, problem) {
-  const [stop] = visit,
-    ahead = visit.filter(({ hasArrived }) => !hasArrived);
+  const [stop] = visit;
+  const ahead = visit.filter(({ hasArrived }) => !hasArrived);
   const next = attempting(problem, () =>
     ahead.length ? reportStep(ahead, stop.arrival, "arrives") : askToFinish(visit),
   );
@@ -294,12 +302,12 @@ function factsOf(stop) {
 
 /** Create the card of a visit. It shows once what all its stops share, and the rest in a row for each job. */
 export function visitCard(visit) {
-  const [stop] = visit,
-    shared = (read) => visit.every((one) => read(one) === read(stop)) && read(stop),
-    isAlone = visit.length === 1;
-  const instructions = shared(({ details }) => details?.instructions),
-    phone = shared(phoneOf),
-    goods = isAlone && goodsOf(stop);
+  const [stop] = visit;
+  const shared = (read) => visit.every((one) => read(one) === read(stop)) && read(stop);
+  const isAlone = visit.length === 1;
+  const instructions = shared(({ details }) => details?.instructions);
+  const phone = shared(phoneOf);
+  const goods = isAlone && goodsOf(stop);
   // The goods of several jobs stay in their rows, where nobody takes them for the total.
   const facts = factsOf(stop).map(([name], index) => [
     name,
@@ -310,75 +318,74 @@ export function visitCard(visit) {
       .filter(([name, value], index) => value && !facts[index][1] && name !== gettext("Reference"))
       .map((fact) => fact.join(": "));
     const onchange = ({ target }) => (target.checked ? notReady.delete(one.key) : notReady.add(one.key));
-    return el(
-      "label",
-      { class: "option" },
-      el("input", { type: "checkbox", checked: !notReady.has(one.key), onchange }),
-      el(
-        "span",
-        {},
-        el("strong", {}, numberAndReference(one)),
-        el(
-          "span",
-          { class: "quiet" },
-          [...(goodsOf(one) ?? []), ...own, !instructions && one.details?.instructions].filter(Boolean).join(" · "),
-        ),
-        cashNotice(one),
-        !phone && phoneOf(one) && callLink(phoneOf(one), gettext("Call")),
-      ),
+    const notes = [...(goodsOf(one) ?? []), ...own, !instructions && one.details?.instructions];
+    const about = el(
+      "span",
+      {},
+      el("strong", {}, numberAndReference(one)),
+      el("span", { class: "quiet" }, notes.filter(Boolean).join(" · ")),
+      cashNotice(one),
+      !phone && phoneOf(one) && callLink(phoneOf(one), gettext("Call")),
     );
+    const isReady = el("input", { type: "checkbox", checked: !notReady.has(one.key), onchange });
+    return el("label", { class: "option" }, isReady, about);
   };
-  return el(
+  const card = el(
     "section",
     { id: "stop", class: "card stack", "aria-label": gettext("Next stop") },
-    el(
-      "div",
-      { class: "title" },
-      el("strong", { class: "job" }, visitName(visit)),
-      badge(stop.name, stop.isPickup ? "warn" : "info"),
-    ),
-    el("h2", { class: "address" }, placeName(stop.place)),
-    stop.place.approximate &&
-      el(
-        "p",
-        { class: "notice warn" },
-        gettext("The map lacks this house. The navigation ends nearby, so look for the address."),
-      ),
-    instructions && el("p", { class: "notice info" }, instructions),
-    isAlone && cashNotice(stop),
-    factList(facts),
-    goods && el("ul", { class: "goods", "aria-label": gettext("Goods") }, ...goods.map((text) => el("li", {}, text))),
-    el(
-      "div",
-      { class: "halves" },
-      el(
-        "a",
-        { class: "button large", href: navigationTo(stop.place.position), target: "_blank", rel: "noreferrer" },
-        icon("navigate"),
-        gettext("Navigate"),
-      ),
-      phone && callLink(phone, stop.details?.phone ? gettext("Call") : gettext("Call the client"), "large"),
-    ),
-    ...(isAlone
-      ? []
-      : [
-          el("p", { class: "quiet" }, gettext("Untick the jobs that are not ready.")),
-          ...visit.toSorted((a, b) => a.job.number - b.job.number).map(row),
-        ]),
+    ...headingOf(visit),
   );
+  if (instructions) card.append(el("p", { class: "notice info" }, instructions));
+  const parts = [isAlone && cashNotice(stop), factList(facts), goods && goodsList(goods), stopButtons(stop, phone)];
+  card.append(...parts.filter(Boolean));
+  if (!isAlone) {
+    card.append(el("p", { class: "quiet" }, gettext("Untick the jobs that are not ready.")));
+    card.append(...visit.toSorted((a, b) => a.job.number - b.job.number).map(row));
+  }
+  return card;
 }
 
-/** ``choose()``: makes it the next visit. Absent if an earlier stop of its job is open. The plan's times are as old as the last offer, so it shows none of them. */
+/** The name and the address of a visit, with a warning if the map lacks the house. */
+function headingOf(visit) {
+  const [{ name, isPickup, place }] = visit;
+  const title = el("strong", { class: "job" }, visitName(visit));
+  const parts = [
+    el("div", { class: "title" }, title, badge(name, isPickup ? "warn" : "info")),
+    el("h2", { class: "address" }, placeName(place)),
+  ];
+  if (place.approximate) {
+    const warning = gettext("The map lacks this house. The navigation ends nearby, so look for the address.");
+    parts.push(el("p", { class: "notice warn" }, warning));
+  }
+  return parts;
+}
+
+function goodsList(goods) {
+  const items = goods.map((text) => el("li", {}, text));
+  return el("ul", { class: "goods", "aria-label": gettext("Goods") }, ...items);
+}
+
+function stopButtons({ place, details }, phone) {
+  const link = { class: "button large", href: navigationTo(place.position), target: "_blank", rel: "noreferrer" };
+  const buttons = el("div", { class: "halves" }, el("a", link, icon("navigate"), gettext("Navigate")));
+  if (phone) buttons.append(callLink(phone, details?.phone ? gettext("Call") : gettext("Call the client"), "large"));
+  return buttons;
+}
+
+/**
+ * ``choose()``: makes it the next visit. Absent if an earlier stop of its job is open. The plan's times are as old as
+ * the last offer, so it shows none of them.
+ */
 export function laterVisit(visit, choose) {
-  const [stop] = visit,
-    content = [
-      el("strong", {}, placeName(stop.place)),
-      el(
-        "span",
-        { class: "quiet" },
-        [visitName(visit), stop.name, ...new Set(visit.map(windowOf))].filter(Boolean).join(" · "),
-      ),
-    ];
+  const [stop] = visit;
+  const content = [
+    el("strong", {}, placeName(stop.place)),
+    el(
+      "span",
+      { class: "quiet" },
+      [visitName(visit), stop.name, ...new Set(visit.map(windowOf))].filter(Boolean).join(" · "),
+    ),
+  ];
   return el(
     "li",
     {},
@@ -395,9 +402,9 @@ export function laterVisit(visit, choose) {
 
 /** Create the card of a report whose code the server has refused. */
 export function wrongCodeCard({ key, label, phone }) {
-  const code = codeField(),
-    problem = errorLine(),
-    entry = () => outbox.entries.find((one) => one.key === key);
+  const code = codeField();
+  const problem = errorLine();
+  const entry = () => outbox.entries.find((one) => one.key === key);
   const onsubmit = attempting(problem, async () => {
     await outbox.correctCode(entry(), code.read());
     await sync();

@@ -1,4 +1,5 @@
-// The confirmation of an intervention: its fields, what will happen, and its reason. A click on a usual reason confirms.
+// The confirmation of an intervention: its fields, what will happen, and its reason. A click on a usual reason
+// confirms.
 import { board, nameOf, numberOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/panel.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -11,15 +12,15 @@ const PREVIEW_MS = 250;
 
 /** Open the dialog. ``action`` and ``about``: as in actions.js. */
 export function openAction(action, about) {
-  const more = action.fields?.(about) ?? { controls: [], values: () => ({}) },
-    problem = errorLine();
-  const effects = el("ul", { class: "effects" }, action.effect && el("li", {}, action.effect)),
-    reason = el("input", { maxlength: 400, autocomplete: "off" });
+  const more = action.fields?.(about) ?? { controls: [], values: () => ({}) };
+  const problem = errorLine();
+  const effects = el("ul", { class: "effects" }, action.effect && el("li", {}, action.effect));
+  const reason = el("input", { maxlength: 400, autocomplete: "off" });
   // accepted: the constraints that the preview has named, which the confirmation accepts.
-  let id = requestId(),
-    accepted = [],
-    previews = 0,
-    timer = 0;
+  let id = requestId();
+  let accepted = [];
+  let previews = 0;
+  let timer = 0;
   const request = (text) => ({
     requestId: id,
     operatorId: viewerId(),
@@ -48,8 +49,8 @@ export function openAction(action, about) {
     if (!form.checkValidity()) {
       effects.replaceChildren();
       allow(true);
-      return;
-    } // a confirmation then points at the field
+      return; // a confirmation then points at the field
+    }
     try {
       let results = await inBatch("preview", true);
       if (own !== previews) return;
@@ -113,14 +114,14 @@ export function openAction(action, about) {
   const confirm = attempting(problem, (event) =>
     act(event.type === "submit" ? reason.value.trim() : event.currentTarget.textContent),
   );
-  const usual = (action.reasons ?? []).map((text) => button(text, confirm, { icon: "check" })),
-    submit = el("button", { class: !usual.length && "primary" }, gettext("Confirm"));
-  const confirmations = [...usual, submit],
-    written = field(
-      usual.length ? gettext("Or write the reason") : gettext("Reason"),
-      reason,
-      gettext("The people concerned can read it."),
-    );
+  const usual = (action.reasons ?? []).map((text) => button(text, confirm, { icon: "check" }));
+  const submit = el("button", { class: !usual.length && "primary" }, gettext("Confirm"));
+  const confirmations = [...usual, submit];
+  const written = field(
+    usual.length ? gettext("Or write the reason") : gettext("Reason"),
+    reason,
+    gettext("The people concerned can read it."),
+  );
   written.children[0].after(el("div", { class: "joined" }, reason, submit));
   effects.classList.add("notice");
   const form = el(

@@ -1,4 +1,5 @@
-// The fields that some interventions need besides the reason. Each function returns the controls, and their values for the request.
+// The fields that some interventions need besides the reason. Each function returns the controls, and their values for
+// the request.
 import { nameOf, numberOf } from "/assets/desk/board.js";
 import { knownCouriers } from "/assets/desk/courier_list.js";
 import { AddressField } from "/assets/orders/fields.js";
@@ -31,11 +32,11 @@ export function refund() {
 }
 
 export function adjustment({ recentJobs = [] }) {
-  const amount = el("input", { ...AMOUNT, required: true, autofocus: true }),
-    job = choice({}, [
-      ["", gettext("none")],
-      ...recentJobs.map((one) => [one.jobId, `${numberOf(one)} ${placeName(one.spec.dropoff)}`]),
-    ]);
+  const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
+  const job = choice({}, [
+    ["", gettext("none")],
+    ...recentJobs.map((one) => [one.jobId, `${numberOf(one)} ${placeName(one.spec.dropoff)}`]),
+  ]);
   return {
     controls: [field(amountLabel(), amount), field(gettext("For which job?"), job)],
     values: () => ({ adjustment: { minorUnits: minorUnitsOf(amount.value), jobId: job.value } }),
@@ -44,8 +45,8 @@ export function adjustment({ recentJobs = [] }) {
 
 /** A part of a balance, and the reference of its payment. ``release``: nobody pays it. */
 export function settlement(release) {
-  const amount = el("input", AMOUNT),
-    reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
+  const amount = el("input", AMOUNT);
+  const reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
   return {
     controls: [
       field(amountLabel(), amount, gettext("Empty: the whole balance.")),
@@ -140,8 +141,8 @@ function courierChoice({ jobs: [job], courierId = "", candidates = [] }) {
       courierId,
     ].filter(Boolean),
   );
-  const typed = el("input", { autocomplete: "off", spellcheck: "false" }),
-    other = field(gettext("Id of the courier"), typed);
+  const typed = el("input", { autocomplete: "off", spellcheck: "false" });
+  const other = field(gettext("Id of the courier"), typed);
   const show = () => {
     other.hidden = select.value !== OTHER;
     typed.required = !other.hidden;
@@ -159,9 +160,9 @@ function courierChoice({ jobs: [job], courierId = "", candidates = [] }) {
 }
 
 export function assignment(about, mustAgree = false) {
-  const courier = courierChoice(about),
-    evidence = el("input", { required: true, maxlength: 400, value: gettext("on the phone") }),
-    how = field(gettext("How did they agree?"), evidence);
+  const courier = courierChoice(about);
+  const evidence = el("input", { required: true, maxlength: 400, value: gettext("on the phone") });
+  const how = field(gettext("How did they agree?"), evidence);
   const agreed = el("input", {
     type: "checkbox",
     checked: mustAgree,
@@ -202,8 +203,8 @@ function placeField(label, required = false) {
 }
 
 export function handover(about) {
-  const { controls, values } = assignment(about, true),
-    where = placeField(gettext("Where? Empty: where the present courier is"));
+  const { controls, values } = assignment(about, true);
+  const where = placeField(gettext("Where? Empty: where the present courier is"));
   return {
     controls: [...controls, where.control],
     values: (accepted) => ({ ...values(accepted), handoverPlace: where.place() }),
@@ -220,8 +221,8 @@ export function stop({ jobs: [{ spec, pickupTime }] }) {
     ...(pickupTime ? [] : [["PICKUP:0", gettext("Pickup")]]),
     ...between,
   ]);
-  const where = placeField(gettext("New address"), true),
-    late = el("input", { type: "checkbox" });
+  const where = placeField(gettext("New address"), true);
+  const late = el("input", { type: "checkbox" });
   return {
     controls: [
       field(gettext("Stop"), which),
@@ -245,8 +246,8 @@ export function completion({ jobs: [job] }) {
     !job.pickupTime && ["PICKED_UP:0", gettext("The pickup")],
     next && [`COMPLETED:${next}`, gettext("Stop {number}", { number: next })],
   ];
-  const done = choice({}, steps.filter(Boolean)),
-    time = el("input", { type: "datetime-local" });
+  const done = choice({}, steps.filter(Boolean));
+  const time = el("input", { type: "datetime-local" });
   return {
     controls: [
       field(gettext("What is done?"), done),
@@ -280,14 +281,17 @@ export function pause() {
   };
 }
 
-/** The documents that the operator has checked. The form begins with those of the courier, and those that the policy requires. */
+/**
+ * The documents that the operator has checked. The form begins with those of the courier, and those that the policy
+ * requires.
+ */
 export function documents({ admission }) {
-  const rows = el("div", { class: "stack" }),
-    kindOf = (name) =>
-      name
-        .trim()
-        .toLowerCase()
-        .replaceAll(/[\s-]+/g, "_");
+  const rows = el("div", { class: "stack" });
+  const kindOf = (name) =>
+    name
+      .trim()
+      .toLowerCase()
+      .replaceAll(/[\s-]+/g, "_");
 
   function add({ kind = "", reference = "", expireTime = "" } = {}) {
     const row = el(
@@ -308,8 +312,8 @@ export function documents({ admission }) {
   }
 
   async function addRequired() {
-    const { policy } = await ask("OversightService/GetPolicy"),
-      known = new Set((admission?.documents ?? []).map(({ kind }) => kind));
+    const { policy } = await ask("OversightService/GetPolicy");
+    const known = new Set((admission?.documents ?? []).map(({ kind }) => kind));
     for (const kind of policy.couriers?.admission?.documents ?? []) if (!known.has(kind)) add({ kind });
   }
 

@@ -20,10 +20,10 @@ import { ask } from "/assets/shared/calls.js";
 import { button, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
-const TAKEN = ["ASSIGNED", "AT_PICKUP"],
-  WAITING = ["QUEUED", "OFFERED"],
-  OPEN = ["SCHEDULED", ...WAITING, ...TAKEN, "PICKED_UP"],
-  ENDED = ["COMPLETED", "CANCELLED", "FAILED"];
+const TAKEN = ["ASSIGNED", "AT_PICKUP"];
+const WAITING = ["QUEUED", "OFFERED"];
+const OPEN = ["SCHEDULED", ...WAITING, ...TAKEN, "PICKED_UP"];
+const ENDED = ["COMPLETED", "CANCELLED", "FAILED"];
 
 /** The states of jobs that wait for a courier, as the server names them. */
 export const WITHOUT_COURIER = ["SCHEDULED", ...WAITING].map((state) => `JOB_STATE_${state}`);
@@ -38,14 +38,14 @@ const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(a
 /** Whether ListCandidates compares couriers for a job. */
 export const hasCandidates = (job) => oneIn([...WAITING, ...TAKEN])({ jobs: [job] });
 
-const CLIENT_ASKED = gettext("The client asked for it"),
-  COURIER_ASKED = gettext("The courier asked for it"),
-  NO_CONTACT = gettext("The courier cannot be reached");
-const BREAKDOWN = gettext("The vehicle has broken down"),
-  MISTAKE = gettext("It was entered by mistake"),
-  NO_COURIER = gettext("No courier is available");
-const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED],
-  CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
+const CLIENT_ASKED = gettext("The client asked for it");
+const COURIER_ASKED = gettext("The courier asked for it");
+const NO_CONTACT = gettext("The courier cannot be reached");
+const BREAKDOWN = gettext("The vehicle has broken down");
+const MISTAKE = gettext("It was entered by mistake");
+const NO_COURIER = gettext("No courier is available");
+const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED];
+const CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
 // By kind of intervention: its name, when it is possible, the form's other fields, and the usual reasons. Those with a
 // method of their own concern one person or zone. The others go through Intervene, which has a preview.
@@ -216,9 +216,12 @@ function possibleActions(about, only = null) {
     }));
 }
 
-/** Return the buttons for a subject.
+/**
+ * Return the buttons for a subject.
  *
- * ``about``: its `title`, and {jobs}, {courier, admission}, {couriers}, {client, status}, {account} or {zone, pause, waiting}. */
+ * ``about``: its `title`, and {jobs}, {courier, admission}, {couriers}, {client, status}, {account} or {zone, pause,
+ * waiting}.
+ */
 export const actionButtons = (about) =>
   possibleActions(about).map(({ kind, name, open }) =>
     button(name, open, { class: kind === "CANCEL_JOB" ? "small danger" : "small" }),
@@ -227,8 +230,8 @@ export const actionButtons = (about) =>
 /** Ask for the confirmation that a job goes to a courier, in the way that its state allows. */
 export async function giveJob(jobId, courierId) {
   try {
-    const { job } = await ask("JobService/GetJob", { jobId }),
-      [action] = possibleActions({ title: numberOf(job), jobs: [job], courierId }, CHOICES_OF_COURIER);
+    const { job } = await ask("JobService/GetJob", { jobId });
+    const [action] = possibleActions({ title: numberOf(job), jobs: [job], courierId }, CHOICES_OF_COURIER);
     if (action) action.open();
     else toast(gettext("Job {job} has ended.", { job: numberOf(job) }));
   } catch (problem) {

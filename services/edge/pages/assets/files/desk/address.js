@@ -1,4 +1,5 @@
-// The tab that the desk shows, and the job, person, zone or review that is chosen. The address names them: /?job=main-4x1.
+// The tab that the desk shows, and the job, person, zone or review that is chosen. The address names them:
+// /?job=main-4x1.
 import { el } from "/assets/shared/elements.js";
 
 const KINDS = ["tab", "job", "jobs", "courier", "couriers", "client", "account", "zone", "review"];
@@ -6,8 +7,8 @@ const listeners = [];
 
 /** Return {kind, id} of what the address names, or null. */
 export function chosen() {
-  const parameters = new URLSearchParams(location.search),
-    kind = KINDS.find((name) => parameters.get(name));
+  const parameters = new URLSearchParams(location.search);
+  const kind = KINDS.find((name) => parameters.get(name));
   return kind ? { kind, id: parameters.get(kind) } : null;
 }
 

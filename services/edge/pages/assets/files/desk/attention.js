@@ -22,23 +22,24 @@ const TITLE = document.title;
 
 const total = (counts) => Object.values(counts).reduce((all, count) => all + count, 0);
 
-/** Return {name, tone, target} of an item. ``target``: what it is about, or null. An alert can name a job or a courier. */
+/**
+ * Return {name, tone, target} of an item. ``target``: what it is about, or null. An alert can name a job or a courier.
+ */
 export function describeNeed({ kind, subject, job, courier }) {
   const [name, about, tone] = KINDS[kind] ?? [words(kind), "", "warn"];
-  const target = about
-    ? { kind: about, id: subject }
-    : job
-      ? { kind: "job", id: job }
-      : courier
-        ? { kind: "courier", id: courier }
-        : null;
-  return { name, tone, target };
+  return { name, tone, target: about ? { kind: about, id: subject } : namedBy(job, courier) };
+}
+
+function namedBy(job, courier) {
+  if (job) return { kind: "job", id: job };
+  if (courier) return { kind: "courier", id: courier };
+  return null;
 }
 
 /** Return how the market is: [sentence, tone]. */
 function stateOf({ jobs, couriers, accepting, attention }) {
-  const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0),
-    count = total(attention);
+  const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0);
+  const count = total(attention);
   if (!accepting) return [gettext("the market accepts no calls"), "bad"];
   if (waiting && !total(couriers))
     return [

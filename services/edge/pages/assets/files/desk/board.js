@@ -4,10 +4,12 @@ import { button, el } from "/assets/shared/elements.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-const PAGE = 50,
-  MOST = 500;
+const PAGE = 50;
+const MOST = 500;
 
-/** ``jobs``: by id. ``needs``: the items that need attention. ``size``: the most jobs of a group, and the most couriers. */
+/**
+ * ``jobs``: by id. ``needs``: the items that need attention. ``size``: the most jobs of a group, and the most couriers.
+ */
 export const board = {
   groups: [],
   couriers: [],
@@ -18,10 +20,10 @@ export const board = {
   isLoaded: false,
 };
 
-const names = new Map(),
-  listeners = [];
-let watching = null,
-  isWanted = false;
+const names = new Map();
+const listeners = [];
+let watching = null;
+let isWanted = false;
 
 /** Remember the names in profiles. */
 export const learnNames = (profiles) => {
@@ -36,10 +38,10 @@ export const loadNames = (ids) =>
       .map((personId) =>
         ask("PeopleService/GetProfile", { personId }).then(
           ({ profile }) => learnNames([profile]),
-          () => {},
+          () => {}, // the id is enough
         ),
       ),
-  ); // the id is enough
+  );
 
 export const nameOf = (personId) => names.get(personId) || personId;
 export const clientOf = (job) => job.clientName || nameOf(job.clientId);
@@ -57,8 +59,8 @@ const notify = () => {
 };
 
 export function setNeeds(needs) {
-  const key = (items) => items.map(({ id }) => id).join(),
-    isSame = key(needs) === key(board.needs);
+  const key = (items) => items.map(({ id }) => id).join();
+  const isSame = key(needs) === key(board.needs);
   board.needs = needs;
   if (!isSame) notify();
 }
@@ -145,11 +147,11 @@ export const courierState = ({ courier, livePosition }) =>
 
 /** Two letters that stand for a courier on the map and in the list: "Courier 12" is 12. */
 export function initialsOf(personId) {
-  const name = nameOf(personId),
-    parts = name
-      .split(/[\s._@-]+/)
-      .filter(Boolean)
-      .map((part) => [...part]);
+  const name = nameOf(personId);
+  const parts = name
+    .split(/[\s._@-]+/)
+    .filter(Boolean)
+    .map((part) => [...part]);
   return (
     /\d{1,3}$/.exec(name)?.[0] ??
     (parts.length > 1 ? parts[0][0] + parts.at(-1)[0] : [...name].slice(0, 2).join("")).toUpperCase()

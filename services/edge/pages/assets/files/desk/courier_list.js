@@ -20,8 +20,8 @@ import { $, button, el, icon, showItems } from "/assets/shared/elements.js";
 import { number, shortTime, vehicleName } from "/assets/shared/formats.js";
 import { gettext, locale, ngettext } from "/assets/shared/language.js";
 
-const RELOAD_MS = 60_000,
-  LISTED = 100;
+const RELOAD_MS = 60_000;
+const LISTED = 100;
 const ACTS = {
   STOP_KIND_PICKUP: gettext("Pick up"),
   STOP_KIND_DROPOFF: gettext("Drop off"),
@@ -29,8 +29,8 @@ const ACTS = {
 };
 const byName = new Intl.Collator(locale, { numeric: true }).compare;
 // listed: the ids of the people who are listed as couriers. chosenOne: what the panel knows about a courier.
-let listed = [],
-  chosenOne = null;
+let listed = [];
+let chosenOne = null;
 
 /** The attributes of an element onto which a job can be dropped for a courier. */
 export function dropTarget(courierId) {
@@ -60,8 +60,8 @@ export const stopItems = (plan = [], jobs = board.jobs) =>
   plan
     .filter(({ jobId }) => jobs.has(jobId))
     .map((stop) => {
-      const job = jobs.get(stop.jobId),
-        { place, time } = stopOf(stop, job);
+      const job = jobs.get(stop.jobId);
+      const { place, time } = stopOf(stop, job);
       return {
         jobId: job.jobId,
         job: numberOf(job),
@@ -84,32 +84,29 @@ function visitsOf(stops) {
   return visits;
 }
 
-export const stopList = (stops) =>
-  el(
-    "ol",
-    { class: "steps plan" },
-    ...visitsOf(stops).map((visit) => {
-      const [{ job, kind, place, time }] = visit,
-        isOne = visit.length === 1,
-        title = isOne ? job : ngettext("{count} job", "{count} jobs", visit.length);
-      const link = linkTo(
-        isOne ? "job" : "jobs",
-        visit.map(({ jobId }) => jobId).join(","),
-        el("time", {}, time),
-        el("span", { class: "unseen" }, ACTS[kind]),
-        el("strong", { class: "number" }, title),
-        el("span", { class: "cut" }, place),
-      );
-      link.title = `${ACTS[kind]}: ${visit.map((stop) => stop.job).join(", ")}, ${place}`;
-      return el(
-        "li",
-        {
-          class: `${kind === "STOP_KIND_PICKUP" ? "" : "done"} ${visit.some(({ isChosen }) => isChosen) ? "related" : ""}`,
-        },
-        link,
-      );
-    }),
+function visitItem(visit) {
+  const [{ job, kind, place, time }] = visit;
+  const isOne = visit.length === 1;
+  const title = isOne ? job : ngettext("{count} job", "{count} jobs", visit.length);
+  const link = linkTo(
+    isOne ? "job" : "jobs",
+    visit.map(({ jobId }) => jobId).join(","),
+    el("time", {}, time),
+    el("span", { class: "unseen" }, ACTS[kind]),
+    el("strong", { class: "number" }, title),
+    el("span", { class: "cut" }, place),
   );
+  link.title = `${ACTS[kind]}: ${visit.map((stop) => stop.job).join(", ")}, ${place}`;
+  const item = el("li", {}, link);
+  item.classList.toggle("done", kind !== "STOP_KIND_PICKUP");
+  item.classList.toggle(
+    "related",
+    visit.some(({ isChosen }) => isChosen),
+  );
+  return item;
+}
+
+export const stopList = (stops) => el("ol", { class: "steps plan" }, ...visitsOf(stops).map(visitItem));
 
 function courierItem(one) {
   const { courierId: id, profile, plan, closing } = one.courier;
@@ -153,8 +150,8 @@ const empty = el(
 
 /** Return the ids of the couriers that the list shows, by name: first those online. */
 export function knownCouriers() {
-  const online = board.couriers.map(({ courier }) => courier.courierId),
-    sorted = (ids) => ids.toSorted((a, b) => byName(nameOf(a), nameOf(b)));
+  const online = board.couriers.map(({ courier }) => courier.courierId);
+  const sorted = (ids) => ids.toSorted((a, b) => byName(nameOf(a), nameOf(b)));
   // If the board does not have all couriers online, nobody knows who is offline.
   return [
     ...sorted(online),
@@ -206,7 +203,10 @@ export function startCourierList() {
   });
 }
 
-/** Highlight the chosen courier, or that of the chosen job. ``found``: a response of GetCourier, in case the board does not have them. */
+/**
+ * Highlight the chosen courier, or that of the chosen job. ``found``: a response of GetCourier, in case the board does
+ * not have them.
+ */
 export function showChosenCourier(found) {
   const isNew = !found || !chosenOne;
   chosenOne = found;

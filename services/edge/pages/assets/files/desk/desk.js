@@ -26,8 +26,8 @@ import { market } from "/assets/shared/money.js";
 // Without a token, a development server shows counts and measures. Those who may read the measures may read the feed.
 const catalogue = () => readIfAllowed("/live/catalogue");
 const viewer = await startPage(["operator", "reviewer", "researcher"], catalogue);
-const isOperator = viewer.role === "operator",
-  seesPeople = isOperator || viewer.role === "reviewer";
+const isOperator = viewer.role === "operator";
+const seesPeople = isOperator || viewer.role === "reviewer";
 
 // By name: the title, whether the viewer has the tab, and what to do when it opens.
 const TABS = Object.fromEntries(
@@ -52,9 +52,9 @@ const TABS = Object.fromEntries(
     .map(([name, title, , open]) => [name, { link: linkTo("tab", name, title), open }]),
 );
 const reviewCount = badge("", "warn");
-let tab = "",
-  present = null,
-  shown = null;
+let tab = "";
+let present = null;
+let shown = null;
 
 async function loadCatalogue() {
   useCatalogue((await catalogue()) ?? []);
@@ -62,8 +62,8 @@ async function loadCatalogue() {
 }
 
 function showTab(target) {
-  const wanted = target?.kind === "tab" ? target.id : { review: "reviews" }[target?.kind],
-    next = Object.hasOwn(TABS, wanted) ? wanted : Object.keys(TABS)[0];
+  const wanted = target?.kind === "tab" ? target.id : { review: "reviews" }[target?.kind];
+  const next = Object.hasOwn(TABS, wanted) ? wanted : Object.keys(TABS)[0];
   if (next === tab) return;
   tab = document.body.dataset.tab = next;
   for (const part of document.querySelectorAll("[data-tabs]"))

@@ -13,33 +13,37 @@ const TONES = [
   ["bad", gettext("no position")],
 ];
 
-/** Return the cells as features, each with its share of the largest value, and a sentence about that value. ``heat``: couriers, jobs, surge or empty. */
+/**
+ * Return the cells as features, each with its share of the largest value, and a sentence about that value. ``heat``:
+ * couriers, jobs, surge or empty.
+ */
 export function heatOf({ cells, surge }, shapes, heat) {
   if (!heat) return [[], ""];
   const values =
     heat === "surge"
       ? surge.map(([cell, percent]) => [cell, Math.abs(percent - 100)])
       : cells.map((row) => [row.cell, COUNTED[heat].reduce((all, state) => all + (row[state] ?? 0), 0)]);
-  const most = Math.max(0, ...values.map(([, value]) => value)),
-    drawn = values.filter(([cell, value]) => value && shapes[cell]);
-  const legend =
-    heat === "surge"
-      ? gettext("up to {factor} × the price", { factor: number(1 + most / 100) })
-      : heat === "jobs"
-        ? gettext("up to {count} jobs before their pickup in a cell", { count: number(most) })
-        : gettext("up to {count} couriers in a cell", { count: number(most) });
-  return [
-    drawn.map(([cell, value]) => feature("Polygon", [shapes[cell]], { cell, strength: Math.sqrt(value / most) })),
-    legend,
-  ];
+  const most = Math.max(0, ...values.map(([, value]) => value));
+  const drawn = values.filter(([cell, value]) => value && shapes[cell]);
+  const area = ([cell, value]) => feature("Polygon", [shapes[cell]], { cell, strength: Math.sqrt(value / most) });
+  return [drawn.map(area), legendOf(heat, most)];
 }
 
-/** ``heat``: the sentence of `heatOf`. ``hasPoints``: whether the viewer may see jobs and couriers. ``isCrowded``: too many are in view. */
+function legendOf(heat, most) {
+  if (heat === "surge") return gettext("up to {factor} × the price", { factor: number(1 + most / 100) });
+  if (heat === "jobs") return gettext("up to {count} jobs before their pickup in a cell", { count: number(most) });
+  return gettext("up to {count} couriers in a cell", { count: number(most) });
+}
+
+/**
+ * ``heat``: the sentence of `heatOf`. ``hasPoints``: whether the viewer may see jobs and couriers. ``isCrowded``: too
+ * many are in view.
+ */
 export function showLegend(heat, hasPoints, isCrowded) {
-  const items = [
-    ...(heat ? [["", heat]] : []),
-    ...(isCrowded ? [["", gettext("Zoom in to see each job and courier.")]] : hasPoints ? TONES : []),
-  ];
+  const items = [];
+  if (heat) items.push(["", heat]);
+  if (isCrowded) items.push(["", gettext("Zoom in to see each job and courier.")]);
+  else if (hasPoints) items.push(...TONES);
   showItems(
     $("legend"),
     items,

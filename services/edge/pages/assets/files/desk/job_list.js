@@ -19,9 +19,12 @@ const TITLES = {
 // The type under which a dragged job carries its id.
 export const DRAGGED = "application/x-gig-job";
 
-const isLate = ({ promiseTime, courier, endTime }) =>
-  promiseTime &&
-  epoch(promiseTime) < Math.max(epoch(endTime ?? courier?.expectedDropoffTime) || 0, endTime ? 0 : market.time);
+function isLate({ promiseTime, courier, endTime }) {
+  if (!promiseTime) return false;
+  if (endTime) return epoch(promiseTime) < epoch(endTime);
+  const expected = epoch(courier?.expectedDropoffTime) || 0;
+  return epoch(promiseTime) < Math.max(expected, market.time);
+}
 
 /** The time that matters in a job's row: its end, the pickup of a scheduled job, or its promise. */
 function timeOf({ state, spec, promiseTime, endTime }) {
@@ -44,7 +47,7 @@ export function jobItem(job, label = null) {
     stops: job.spec.stops?.length ?? 0,
     time: timeOf(job),
     eta: shortTime(job.courier?.expectedDropoffTime),
-    isLate: Boolean(isLate(job)),
+    isLate: isLate(job),
     isOpen: !job.endTime,
     isChosen: job.jobId === chosenId("job"),
     isRelated: Boolean(job.courierId) && !job.endTime && job.courierId === chosenId("courier"),
@@ -130,12 +133,9 @@ function needItems() {
       sentence: isPerson || target?.kind === "review" ? "" : sentence,
     };
   });
-  const alike = Object.values(
-    Object.groupBy(
-      needs.filter(({ target }) => ["job", "courier"].includes(target?.kind)),
-      ({ kind }) => kind,
-    ),
-  ).filter((found) => found.length > 1);
+  const aboutOne = needs.filter(({ target }) => ["job", "courier"].includes(target?.kind));
+  const byKind = Object.groupBy(aboutOne, ({ kind }) => kind);
+  const alike = Object.values(byKind).filter((found) => found.length > 1);
   const together = alike.map((found) => ({
     id: found[0].kind,
     kind: `${found[0].target.kind}s`,
@@ -151,21 +151,19 @@ const togetherRow = ({ kind, ids, name }) =>
     { class: "more" },
     linkTo(kind, ids.join(","), gettext("Act on all {count}: {problem}", { count: ids.length, problem: name })),
   );
-const drawRow = (item) =>
-  item.more
-    ? el("li", { class: "more" }, showMore())
-    : item.ids
-      ? togetherRow(item)
-      : item.number
-        ? jobRow(item)
-        : needRow(item);
+
+function drawRow(item) {
+  if (item.more) return el("li", { class: "more" }, showMore());
+  if (item.ids) return togetherRow(item);
+  return item.number ? jobRow(item) : needRow(item);
+}
 
 // Each group has a list, and a button with its count that scrolls there.
 const groups = Object.fromEntries(
   Object.entries(TITLES).map(([kind, title]) => {
-    const count = el("span", { class: "count" }),
-      list = el("ul", { class: "rows" }),
-      total = el("strong", {}, "0");
+    const count = el("span", { class: "count" });
+    const list = el("ul", { class: "rows" });
+    const total = el("strong", {}, "0");
     const box = el(
       "details",
       { open: true, hidden: true, "data-group": kind.toLowerCase() },
@@ -202,26 +200,27 @@ function showGroup(kind, items, count) {
   showItems(group.list, items, ({ id }) => id, drawRow);
 }
 
+/** ``listed``: the ids of the jobs that need attention, which appear only there. */
+function drawGroup({ kind, jobIds = [], count = 0 }, listed) {
+  const name = kind.replace("JOB_GROUP_KIND_", "");
+  const jobs = jobIds.filter((id) => !listed.has(id)).map((id) => board.jobs.get(id));
+  const isCut = name === "DONE" && count >= board.size;
+  const plus = isCut ? "+" : "";
+  const { total, jump } = groups[name];
+  const items = jobs.map((job) => jobItem(job, name === "LATE" ? jobState(job.state) : null));
+  const more = count > jobIds.length || isCut ? [{ id: "", more: board.size }] : [];
+  showGroup(name, [...items, ...more], number(count - jobIds.length + jobs.length) + plus);
+  total.textContent = number(count) + plus;
+  jump.disabled = !items.length;
+  total.className = name === "LATE" && count ? "error" : "";
+}
+
 function draw() {
   if (!board.isLoaded || "dragging" in document.body.dataset) return; // the row must stay under the pointer
-  const [needs, together] = needItems(),
-    listed = new Set(needs.map(({ id }) => id));
+  const [needs, together] = needItems();
+  const listed = new Set(needs.map(({ id }) => id));
   showGroup("ATTENTION", [...needs, ...together], number(needs.length));
-  for (const { kind, jobIds = [], count = 0 } of board.groups) {
-    const name = kind.replace("JOB_GROUP_KIND_", ""),
-      jobs = jobIds.filter((id) => !listed.has(id)).map((id) => board.jobs.get(id));
-    const isCut = name === "DONE" && count >= board.size,
-      { total, jump } = groups[name],
-      items = jobs.map((job) => jobItem(job, name === "LATE" ? jobState(job.state) : null));
-    showGroup(
-      name,
-      count > jobIds.length || isCut ? [...items, { id: "", more: board.size }] : items,
-      `${number(count - jobIds.length + jobs.length)}${isCut ? "+" : ""}`,
-    );
-    total.textContent = `${number(count)}${isCut ? "+" : ""}`;
-    jump.disabled = !items.length;
-    total.className = name === "LATE" && count ? "error" : "";
-  }
+  for (const group of board.groups) drawGroup(group, listed);
   empty.hidden = Object.values(groups).some(({ box }) => !box.hidden);
 }
 

@@ -42,30 +42,48 @@ const personLink = (kind, id, name = nameOf(id)) => id && linkTo(kind, id, name)
 
 // --- stops
 
+function timeAtStop(done, eta) {
+  if (done) return shortTime(done);
+  return eta ? gettext("ETA {time}", { time: shortTime(eta) }) : "";
+}
+
+/** What the client has ordered for a stop. */
+function termsOf({ place, after, before, serviceTime }) {
+  const terms = [];
+  if (place.approximate) terms.push(gettext("approximate"));
+  if (after) terms.push(gettext("from {time}", { time: shortTime(after) }));
+  if (before) terms.push(gettext("by {time}", { time: shortTime(before) }));
+  if (seconds(serviceTime)) terms.push(gettext("stay of {duration}", { duration: span(seconds(serviceTime)) }));
+  return terms;
+}
+
+/** What has happened at a stop between pickup and drop-off. */
+function outcomeOf({ failed, nobodyThere, handoverTime, reason }) {
+  const remarks = [];
+  if (handoverTime) remarks.push(gettext("handover"));
+  if (nobodyThere) remarks.push(gettext("nobody there"));
+  else if (failed) remarks.push(gettext("not served"));
+  if (reason) remarks.push(reason);
+  return remarks;
+}
+
 /** One stop. ``done``: when it was served. ``eta``: when it will be. */
-function stopItem(title, { place, after, before, serviceTime, details = {} }, { done, eta, remarks = [] }) {
-  const time = done ? shortTime(done) : eta ? gettext("ETA {time}", { time: shortTime(eta) }) : "";
+function stopItem(title, stop, { done, eta, remarks = [] }) {
+  const { place, details = {} } = stop;
   return el(
     "li",
     { class: done && "done" },
-    el("p", { class: "line quiet" }, title, el("time", {}, time)),
+    el("p", { class: "line quiet" }, title, el("time", {}, timeAtStop(done, eta))),
     el("strong", {}, placeName(place)),
-    line(
-      "quiet",
-      place.approximate && gettext("approximate"),
-      after && gettext("from {time}", { time: shortTime(after) }),
-      before && gettext("by {time}", { time: shortTime(before) }),
-      seconds(serviceTime) && gettext("stay of {duration}", { duration: span(seconds(serviceTime)) }),
-      ...remarks,
-    ),
+    line("quiet", ...termsOf(stop), ...remarks),
     line("", details.contactName, phoneLink(details.phone)),
     line("note", details.instructions),
   );
 }
 
 function stopsOf(job) {
-  const { spec, courier = {}, cash = [] } = job,
-    open = courier.expectedStopTimes ?? [];
+  const { spec, courier = {}, cash = [] } = job;
+  const open = courier.expectedStopTimes ?? [];
   const end = (name) => ({
     place: spec[name],
     after: spec[`${name}After`],
@@ -79,16 +97,10 @@ function stopsOf(job) {
       .filter((one) => one.kind === kind && (one.number ?? 0) === stop)
       .map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) }));
   const between = (spec.stops ?? []).map((stop, place) => {
-    const { endTime, failed, nobodyThere, handoverTime, reason, code: own } = job.stops?.[place] ?? {};
-    const remarks = [
-      handoverTime && gettext("handover"),
-      nobodyThere ? gettext("nobody there") : failed && gettext("not served"),
-      reason,
-      code(own),
-      ...due("STOP_KIND_BETWEEN", place + 1),
-    ];
+    const record = job.stops?.[place] ?? {};
+    const remarks = [...outcomeOf(record), code(record.code), ...due("STOP_KIND_BETWEEN", place + 1)];
     return stopItem(gettext("Stop {number}", { number: place + 1 }), stop, {
-      done: endTime,
+      done: record.endTime,
       eta: open.at(place - spec.stops.length),
       remarks,
     });
@@ -124,8 +136,8 @@ const RESERVATIONS = {
 
 /** The reservation of a job, and a change that waits for the courier's answer. ``subject``: a text before each. */
 export function pendingFacts({ reservation, change }, subject = "") {
-  const status = RESERVATIONS[reservation?.state]?.(reservation),
-    named = (text) => text && el("span", {}, ...joined(subject, text));
+  const status = RESERVATIONS[reservation?.state]?.(reservation);
+  const named = (text) => text && el("span", {}, ...joined(subject, text));
   const asked =
     change?.state === "JOB_CHANGE_STATE_ASKED" &&
     gettext("can answer until {time}, pay {after} instead of {before}", {
@@ -141,16 +153,14 @@ export function pendingFacts({ reservation, change }, subject = "") {
 
 /** Explain the offer, with names and numbers in place of ids. */
 async function whyThisCourier(job, decisionId) {
-  const found = (await ask("TransparencyService/ExplainDecision", { decisionId })).decision,
-    others = found.offer?.reason?.alternatives ?? [];
+  const found = (await ask("TransparencyService/ExplainDecision", { decisionId })).decision;
+  const others = found.offer?.reason?.alternatives ?? [];
   await loadNames([found.personId, ...others.map(({ courierId }) => courierId)]);
   for (const other of others) {
+    other.courierId = nameOf(other.courierId);
+    if (!other.chosenForJobId) continue;
     const chosenFor = board.jobs.get(other.chosenForJobId);
-    Object.assign(
-      other,
-      { courierId: nameOf(other.courierId) },
-      other.chosenForJobId && { chosenForJobId: chosenFor ? numberOf(chosenFor) : "another job" },
-    );
+    other.chosenForJobId = chosenFor ? numberOf(chosenFor) : "another job";
   }
   if (others.length) {
     others.push({
@@ -161,8 +171,8 @@ async function whyThisCourier(job, decisionId) {
     });
     others.sort((one, other) => (one.cost ?? 0) - (other.cost ?? 0));
   }
-  const personId = nameOf(found.personId),
-    sentence = gettext("{name} reads: “{sentence}”", { name: personId, sentence: found.sentence });
+  const personId = nameOf(found.personId);
+  const sentence = gettext("{name} reads: “{sentence}”", { name: personId, sentence: found.sentence });
   const how =
     others.length > 0 &&
     el(
@@ -208,62 +218,49 @@ function candidateRow(job, { courierId, addedDuration, dropoffTime, brokenConstr
   return el("li", {}, errorReason ? el("div", {}, content) : button(content, () => giveJob(job.jobId, courierId)));
 }
 
-function courierPart(job, candidates, attempt) {
-  const { reservation } = job,
-    courierId = job.courierId ?? reservation?.courierId,
-    offerId = job.offerId ?? reservation?.offerId;
-  const why =
-    courierId && offerId
-      ? button(
-          gettext("Why this courier?"),
-          attempt(() => whyThisCourier(job, offerId)),
-          { class: "small" },
-        )
-      : job.state === "JOB_STATE_QUEUED" &&
-        button(
-          gettext("Why nobody?"),
-          attempt(() => whyNobody(job)),
-          { class: "small" },
-        );
-  return part(
-    gettext("Courier"),
-    el(
-      "div",
-      { class: "title" },
-      el("strong", { id: "job-courier" }, personLink("courier", courierId) || gettext("nobody")),
-      why,
-    ),
-    candidates.length > 0 &&
-      el(
-        "div",
-        {},
-        el("p", { class: "quiet" }, gettext("Best candidates, and the time that the job adds")),
-        el(
-          "ul",
-          { class: "rows", id: "candidates" },
-          ...candidates.slice(0, SUGGESTED).map((one) => candidateRow(job, one)),
-        ),
-      ),
+/** A button that shows a problem of its work in the panel. */
+const smallButton = (text, work) => button(text, attempting($("subject-error"), work), { class: "small" });
+
+function whyButton(job, courierId) {
+  const offerId = job.offerId ?? job.reservation?.offerId;
+  if (courierId && offerId) return smallButton(gettext("Why this courier?"), () => whyThisCourier(job, offerId));
+  if (job.state === "JOB_STATE_QUEUED") return smallButton(gettext("Why nobody?"), () => whyNobody(job));
+  return null;
+}
+
+function candidateList(job, candidates) {
+  const rows = candidates.slice(0, SUGGESTED).map((one) => candidateRow(job, one));
+  return el(
+    "div",
+    {},
+    el("p", { class: "quiet" }, gettext("Best candidates, and the time that the job adds")),
+    el("ul", { class: "rows", id: "candidates" }, ...rows),
   );
+}
+
+function courierPart(job, candidates) {
+  const courierId = job.courierId ?? job.reservation?.courierId;
+  const name = el("strong", { id: "job-courier" }, personLink("courier", courierId) || gettext("nobody"));
+  const heading = el("div", { class: "title" }, name, whyButton(job, courierId));
+  return part(gettext("Courier"), heading, candidates.length > 0 && candidateList(job, candidates));
 }
 
 // --- money and other facts
 
+function followUpName({ kind, returned }) {
+  if (kind === "FOLLOW_UP_KIND_SECOND_ATTEMPT") return gettext("second attempt");
+  return returned ? gettext("goods returned") : gettext("goods return to the pickup");
+}
+
 /** What a job costs and pays: as agreed, and after its end as the ledger has it. */
 function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp }) {
-  const text = (amount) => money(amount, currencyOf(fare?.total)),
-    ifAny = (amount) => amount && text(amount);
+  const text = (amount) => money(amount, currencyOf(fare?.total));
+  const ifAny = (amount) => amount && text(amount);
   const ended = endTime && booked; // after a handover, a job in progress has booked the first courier's pay
-  const follows =
-    followUp?.kind === "FOLLOW_UP_KIND_SECOND_ATTEMPT"
-      ? gettext("second attempt")
-      : followUp?.returned
-        ? gettext("goods returned")
-        : gettext("goods return to the pickup");
   return [
     [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
     [gettext("pay"), ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
-    [gettext("follow-up"), followUp && `${follows}, +${text(followUp.fareMinorUnits)}`],
+    [gettext("follow-up"), followUp && `${followUpName(followUp)}, +${text(followUp.fareMinorUnits)}`],
     [gettext("expenses"), ifAny(sum(expenses.map((one) => minorUnits(one.minorUnits))))],
     [gettext("held for a review"), ifAny(booked?.heldMinorUnits)],
     [gettext("refused after a review"), ifAny(booked?.refusedMinorUnits)],
@@ -309,18 +306,11 @@ async function showTrackingLink({ jobId }) {
 
 /** Create a notice if a job or courier needs attention. */
 export function needNotice(id) {
-  const need = board.needs.find(({ subject }) => subject === id),
-    { name, tone } = need ? describeNeed(need) : {};
-  return (
-    need &&
-    el(
-      "p",
-      { class: `notice ${tone}`, id: "subject-need" },
-      el("strong", {}, capital(name)),
-      " ",
-      gettext("since {time}", { time: moment(need.since, false) }),
-    )
-  );
+  const need = board.needs.find(({ subject }) => subject === id);
+  if (!need) return null;
+  const { name, tone } = describeNeed(need);
+  const since = gettext("since {time}", { time: moment(need.since, false) });
+  return el("p", { class: `notice ${tone}`, id: "subject-need" }, el("strong", {}, capital(name)), " ", since);
 }
 
 export async function jobPanel(jobId) {
@@ -337,22 +327,12 @@ export async function jobPanel(jobId) {
     isMissing ? ask("CourierService/GetCourier", { courierId: job.courierId }) : null,
     loadNames([job.courierId, job.reservation?.courierId]),
   ]);
-  if (board.jobs.get(jobId)?.sequence === job.sequence) job.courier = board.jobs.get(jobId).courier; // the same ETAs as in the lists
-  const title = numberOf(job),
-    attempt = (work) => attempting($("subject-error"), work);
-  const buttons = [
-    button(
-      gettext("Tracking link"),
-      attempt(() => showTrackingLink(job)),
-      { class: "small" },
-    ),
-    job.proofs &&
-      button(
-        gettext("Proof of delivery"),
-        attempt(() => showProofs(job)),
-        { class: "small" },
-      ),
-  ];
+  const listed = board.jobs.get(jobId);
+  if (listed?.sequence === job.sequence) job.courier = listed.courier; // the same ETAs as in the lists
+  const title = numberOf(job);
+  const buttons = [smallButton(gettext("Tracking link"), () => showTrackingLink(job))];
+  if (job.proofs) buttons.push(smallButton(gettext("Proof of delivery"), () => showProofs(job)));
+  buttons.push(...actionButtons({ title, jobs: [job], candidates }));
   return {
     title,
     label: jobState(job.state),
@@ -362,13 +342,8 @@ export async function jobPanel(jobId) {
       needNotice(jobId),
       stopsOf(job),
       factsOf(job),
-      (job.courierId || !job.endTime) && courierPart(job, candidates, attempt),
-      el(
-        "div",
-        { class: "buttons", id: "actions" },
-        ...buttons.filter(Boolean),
-        ...actionButtons({ title, jobs: [job], candidates }),
-      ),
+      (job.courierId || !job.endTime) && courierPart(job, candidates),
+      el("div", { class: "buttons", id: "actions" }, ...buttons),
       past,
     ],
   };

@@ -8,7 +8,7 @@ import { ask, loadZones } from "/assets/shared/calls.js";
 import { $, colour, el } from "/assets/shared/elements.js";
 import { jobState, placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { collection, coordinates, feature, lineOf, StreetMap } from "/assets/shared/map.js";
+import { collection, coordinates, feature, lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
 
 // A market with more jobs in progress, or more couriers, than this has dots for them.
 const MOST_PINS = 60;
@@ -16,9 +16,9 @@ const MOST_PINS = 60;
 const MOST_ROUTES = 10;
 // With more dots than this in view, nobody can tell them apart, and the map shows the heat map of demand.
 const MOST_DOTS = 1000;
-const REACH = 6,
-  DELAY_MS = 300,
-  MARGIN = 56;
+const REACH = 6;
+const DELAY_MS = 300;
+const MARGIN = 56;
 const DOT = ["interpolate", ["linear"], ["zoom"], 10, 2.5, 15, 6];
 
 const placesOf = ({ spec }) =>
@@ -74,8 +74,8 @@ function layers() {
 
 /** The pin of a job: a ride at its pickup until then, and a delivery where it goes. */
 function jobPin(job) {
-  const isAtPickup = job.spec.kind === "JOB_KIND_RIDE" && job.state !== "JOB_STATE_PICKED_UP",
-    { position } = isAtPickup ? job.spec.pickup : job.spec.dropoff;
+  const isAtPickup = job.spec.kind === "JOB_KIND_RIDE" && job.state !== "JOB_STATE_PICKED_UP";
+  const { position } = isAtPickup ? job.spec.pickup : job.spec.dropoff;
   return {
     id: `job ${job.jobId}`,
     position,
@@ -85,17 +85,31 @@ function jobPin(job) {
   };
 }
 
-function courierPin(one) {
+function courierPin(one, chosenId) {
   const { courierId } = one.courier;
+  const chosen = courierId === chosenId ? " chosen" : "";
   return {
     id: `courier ${courierId}`,
     position: one.livePosition.position,
     text: initialsOf(courierId),
-    class: `courier ${courierState(one)[1]}`,
+    class: `courier ${courierState(one)[1]}${chosen}`,
     title: nameOf(courierId),
     onclick: onclick("courier", courierId),
     ...dropTarget(courierId),
   };
+}
+
+/** One pin for each place at which deliveries wait for their pickup. */
+function shopPins(jobs) {
+  const waiting = jobs.filter(({ spec, state }) => spec.kind !== "JOB_KIND_RIDE" && state !== "JOB_STATE_PICKED_UP");
+  const shops = new Map(waiting.map(({ spec: { pickup } }) => [String(coordinates(pickup.position)), pickup]));
+  return [...shops].map(([id, place]) => ({
+    id,
+    position: place.position,
+    text: "↑",
+    class: "pickup off",
+    title: placeName(place),
+  }));
 }
 
 /** The pins of all stops of a job. */
@@ -104,15 +118,15 @@ const stopPins = (job) =>
     id: `stop ${job.jobId} ${place}`,
     position,
     text: place ? (job.number ?? "") : "↑",
-    class: `chosen ${place ? (place === all.length - 1 ? "dropoff" : "stop") : "pickup"}`,
+    class: `chosen ${stopClass(place, all.length)}`,
     onclick: onclick("job", job.jobId),
   }));
 
 /** The part of a route that lies ahead of a courier: its first leg begins at the point that is nearest to them. */
 function ahead({ legs = [] }, here) {
   const away = ({ latitude = 0, longitude = 0 }) =>
-      Math.hypot(latitude - (here.latitude ?? 0), longitude - (here.longitude ?? 0)),
-    first = legs[0]?.positions ?? [];
+    Math.hypot(latitude - (here.latitude ?? 0), longitude - (here.longitude ?? 0));
+  const first = legs[0]?.positions ?? [];
   const nearest = first.reduce((best, position, place) => (away(position) < away(first[best]) ? place : best), 0);
   return legs.length
     ? [here, ...first.slice(Math.min(nearest + 1, first.length - 1)), ...lineOf({ legs: legs.slice(1) })]
@@ -170,15 +184,15 @@ class DeskMap {
     }
     const opened = await StreetMap.open($("map"), gettext("Map of jobs and couriers"));
     if (!opened) return;
-    const { gl } = opened,
-      dotAt = ({ x, y }) =>
-        gl.queryRenderedFeatures(
-          [
-            [x - REACH, y - REACH],
-            [x + REACH, y + REACH],
-          ],
-          { layers: ["couriers", "jobs"] },
-        )[0]?.properties;
+    const { gl } = opened;
+    const dotAt = ({ x, y }) =>
+      gl.queryRenderedFeatures(
+        [
+          [x - REACH, y - REACH],
+          [x + REACH, y + REACH],
+        ],
+        { layers: ["couriers", "jobs"] },
+      )[0]?.properties;
     // A point needs no margin around its tile, in which it would be prepared twice.
     for (const name of ["cells", "routes", "jobs", "couriers"])
       gl.addSource(name, {
@@ -213,7 +227,9 @@ class DeskMap {
     Object.assign(this.#shapes, shapes);
   }
 
-  /** Draw a picture of the market. ``isDesk``: whether the board is shown too. A picture of the past has its own zones. */
+  /**
+   * Draw a picture of the market. ``isDesk``: whether the board is shown too. A picture of the past has its own zones.
+   */
   show(picture, isDesk) {
     const isOther = isDesk !== this.#isDesk || inPast();
     this.#picture = picture;
@@ -239,8 +255,8 @@ class DeskMap {
       this.#zones = { features: [], ...(geojson ?? (await loadZones())) };
     } catch {
       this.#zonesKey = null;
-      return;
-    } // the next picture tries again
+      return; // the next picture tries again
+    }
     this.#map?.setZones(this.#zones);
     if (this.#fitted === "market") this.#fitted = "";
     this.#fitAll();
@@ -255,14 +271,17 @@ class DeskMap {
     );
   }
 
-  /** Draw the cells, and the dots that are in view, once the map has drawn the last ones. So a slow device skips pictures. */
+  /**
+   * Draw the cells, and the dots that are in view, once the map has drawn the last ones. So a slow device skips
+   * pictures.
+   */
   #drawDots() {
     if (!this.#map) return;
     this.#areDotsDue = this.gl.isMoving() || !this.gl.loaded();
     if (this.#areDotsDue) return;
-    const picture = this.#picture,
-      bounds = this.gl.getBounds(),
-      { couriers = [], jobs = [] } = picture.points ?? {};
+    const picture = this.#picture;
+    const bounds = this.gl.getBounds();
+    const { couriers = [], jobs = [] } = picture.points ?? {};
     const inView = (kind, rows) =>
       this.#hasPins(kind)
         ? []
@@ -270,8 +289,8 @@ class DeskMap {
             ([latitude, longitude]) =>
               bounds.contains([longitude, latitude]) || bounds.contains([longitude + 360, latitude]),
           );
-    const [seenJobs, seenCouriers] = [inView("job", jobs), inView("courier", couriers)],
-      isCrowded = seenJobs.length + seenCouriers.length > MOST_DOTS;
+    const [seenJobs, seenCouriers] = [inView("job", jobs), inView("courier", couriers)];
+    const isCrowded = seenJobs.length + seenCouriers.length > MOST_DOTS;
     const [cells, heat] = heatOf(picture, this.#shapes, $("heat").value || (isCrowded ? "jobs" : ""));
     showLegend(heat, Boolean(picture.points), isCrowded);
     this.#map.setFeatures("cells", cells);
@@ -288,54 +307,51 @@ class DeskMap {
     $("map").dataset.sequence = picture.sequence;
   }
 
+  /** Return the couriers who get a pin: all of a small market, and the one who is chosen or has the chosen job. */
+  #pinnedCouriers(courierId, found) {
+    const isChosen = (one) => this.#isDesk && one.courier.courierId === courierId;
+    const hasPins = this.#hasPins("courier");
+    const couriers = board.couriers.filter((one) => one.livePosition && (hasPins || isChosen(one)));
+    if (found?.livePosition && !couriers.some(isChosen)) couriers.push(found);
+    return couriers;
+  }
+
+  /** Return the jobs in progress that get a pin besides the chosen ones. */
+  #otherJobs(chosenJobs) {
+    if (!this.#hasPins("job")) return [];
+    const chosenIds = new Set(chosenJobs.map(({ jobId }) => jobId));
+    return [...board.jobs.values()].filter(({ jobId, endTime }) => !endTime && !chosenIds.has(jobId));
+  }
+
   #drawPins() {
     if (!this.#map) return;
-    const { job, found } = this.#isDesk ? this.#view : {},
-      courier = job ? null : found?.courier,
-      chosenJobs = job ? [job] : (found?.jobs ?? []),
-      courierId = courier?.courierId ?? (job?.endTime ? "" : job?.courierId);
-    const couriers = board.couriers.filter(
-      (one) => one.livePosition && (this.#hasPins("courier") || (this.#isDesk && one.courier.courierId === courierId)),
-    );
-    if (found?.livePosition && !couriers.some((one) => one.courier.courierId === courierId)) couriers.push(found);
-    const others = this.#hasPins("job")
-      ? [...board.jobs.values()].filter((one) => !one.endTime && !chosenJobs.some(({ jobId }) => jobId === one.jobId))
-      : [];
-    const shops = new Map(
-      others
-        .filter((one) => one.spec.kind !== "JOB_KIND_RIDE" && one.state !== "JOB_STATE_PICKED_UP")
-        .map(({ spec: { pickup } }) => [String(coordinates(pickup.position)), pickup]),
-    );
+    const { job, found } = this.#isDesk ? this.#view : {};
+    const courier = job ? null : found?.courier;
+    const chosenJobs = job ? [job] : (found?.jobs ?? []);
+    const courierId = courier?.courierId ?? (job?.endTime ? "" : job?.courierId);
+    const couriers = this.#pinnedCouriers(courierId, found);
+    const others = this.#otherJobs(chosenJobs);
     this.#map.setPins([
-      ...[...shops].map(([id, place]) => ({
-        id,
-        position: place.position,
-        text: "↑",
-        class: "pickup off",
-        title: placeName(place),
-      })),
+      ...shopPins(others),
       ...others.map(jobPin),
       ...chosenJobs.flatMap(stopPins),
-      ...couriers
-        .map(courierPin)
-        .map((pin) => (pin.id === `courier ${courierId}` ? { ...pin, class: `${pin.class} chosen` } : pin)),
+      ...couriers.map((one) => courierPin(one, courierId)),
     ]);
-    $("map").classList.toggle("has-choice", Boolean(job || courier));
-    this.#drawRoutes(
-      couriers.filter((one) => one.courier.plan),
-      job,
-      courier?.courierId,
-    );
+    const hasChoice = Boolean(job || courier);
+    $("map").classList.toggle("has-choice", hasChoice);
+    const busy = couriers.filter((one) => one.courier.plan);
+    this.#drawRoutes(busy, job, courier?.courierId);
+    const positions = chosenJobs.flatMap(placesOf);
     const own = couriers.find((one) => one.courier.courierId === courier?.courierId)?.livePosition.position;
-    if (job || courier)
-      this.#fitChosen(job?.jobId ?? courierId, [...chosenJobs.flatMap(placesOf), ...(own ? [own] : [])]);
+    if (own) positions.push(own);
+    if (hasChoice) this.#fitChosen(job?.jobId ?? courierId, positions);
     else this.#fitAll();
   }
 
   /** Return the route of a job or courier as far as it is known, and load it if its stops have changed. */
   #route(method, request, key) {
-    const id = JSON.stringify(request),
-      known = this.#routes.get(id);
+    const id = JSON.stringify(request);
+    const known = this.#routes.get(id);
     if (known?.key === key) return known.route;
     const entry = { key, route: {} };
     this.#routes.set(id, entry);
@@ -344,30 +360,27 @@ class DeskMap {
         entry.route = route;
         this.#drawPins();
       },
-      () => {},
-    ); // the pins are enough
+      () => {}, // the pins are enough
+    );
     return entry.route;
   }
 
+  #lineAhead({ courier: { courierId, plan }, livePosition }) {
+    const stops = plan.map(({ jobId, kind, number }) => [jobId, kind, number]).join();
+    const route = this.#route("CourierService/GetPlanRoute", { courierId }, stops);
+    return ahead(route, livePosition.position);
+  }
+
+  #chosenLine(job, courier) {
+    if (job) return lineOf(this.#route("JobService/GetJobRoute", { jobId: job.jobId }, JSON.stringify(placesOf(job))));
+    return courier ? this.#lineAhead(courier) : [];
+  }
+
   #drawRoutes(busy, job, courierId) {
-    const lineAhead = ({ courier: { courierId: id, plan }, livePosition }) =>
-      ahead(
-        this.#route(
-          "CourierService/GetPlanRoute",
-          { courierId: id },
-          plan.map(({ jobId, kind, number: stop }) => [jobId, kind, stop]).join(),
-        ),
-        livePosition.position,
-      );
-    const chosenOne = busy.find((one) => one.courier.courierId === courierId),
-      lines = busy.length > MOST_ROUTES || job || courierId ? [] : busy.map(lineAhead);
-    this.#map.setLine(
-      job
-        ? lineOf(this.#route("JobService/GetJobRoute", { jobId: job.jobId }, JSON.stringify(placesOf(job))))
-        : chosenOne
-          ? lineAhead(chosenOne)
-          : [],
-    );
+    const showsAll = busy.length <= MOST_ROUTES && !job && !courierId;
+    const lines = showsAll ? busy.map((one) => this.#lineAhead(one)) : [];
+    const chosenOne = busy.find((one) => one.courier.courierId === courierId);
+    this.#map.setLine(this.#chosenLine(job, chosenOne));
     this.#map.setFeatures(
       "routes",
       lines.filter((line) => line.length > 1).map((line) => feature("LineString", line.map(coordinates))),
@@ -378,28 +391,28 @@ class DeskMap {
   #fitChosen(id, positions) {
     if (this.#fitted === id || !positions.length) return;
     this.#fitted = id;
-    const gl = this.#map.resized(),
-      { clientWidth: width, clientHeight: height } = gl.getContainer();
-    const pixels = positions.map((position) => gl.project(coordinates(position))),
-      isLarge = pixels.some((one) => one.dist(pixels[0]) > width / 3);
-    if (
-      isLarge &&
-      pixels.every(({ x, y }) => x > MARGIN / 2 && y > MARGIN / 2 && x < width - MARGIN / 2 && y < height - MARGIN)
-    )
-      return;
+    const gl = this.#map.resized();
+    const { clientWidth: width, clientHeight: height } = gl.getContainer();
+    const pixels = positions.map((position) => gl.project(coordinates(position)));
+    const isLarge = pixels.some((one) => one.dist(pixels[0]) > width / 3);
+    const isInView = ({ x, y }) => x > MARGIN / 2 && y > MARGIN / 2 && x < width - MARGIN / 2 && y < height - MARGIN;
+    if (isLarge && pixels.every(isInView)) return;
     this.#map.fit(positions, MARGIN);
   }
 
-  /** Show all jobs and couriers, or else the whole market, until the viewer moves the map. It moves only if one is out of view. */
+  /**
+   * Show all jobs and couriers, or else the whole market, until the viewer moves the map. It moves only if one is out
+   * of view.
+   */
   #fitAll() {
     if (!this.#map || this.#isMoved || (this.#hasChoice && this.#fitted)) return;
-    const { couriers = [], jobs = [] } = this.#picture.points ?? {},
-      open = this.#isDesk ? [...board.jobs.values()].filter(({ endTime }) => !endTime) : [];
+    const { couriers = [], jobs = [] } = this.#picture.points ?? {};
+    const open = this.#isDesk ? [...board.jobs.values()].filter(({ endTime }) => !endTime) : [];
     const rows = this.#picture.points
       ? [...couriers, ...jobs]
       : this.#picture.cells.flatMap(({ cell }) => this.#shapes[cell] ?? []).map((corner) => corner.toReversed());
-    const positions = [...rows.map(([latitude, longitude]) => ({ latitude, longitude })), ...open.flatMap(placesOf)],
-      bounds = this.#map.resized().getBounds();
+    const positions = [...rows.map(([latitude, longitude]) => ({ latitude, longitude })), ...open.flatMap(placesOf)];
+    const bounds = this.#map.resized().getBounds();
     const wanted =
       positions.length && !(document.body.dataset.tab === "zones" && this.#zones.features.length)
         ? "positions"

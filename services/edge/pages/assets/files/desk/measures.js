@@ -18,8 +18,8 @@ export const useCatalogue = (rows) => {
 };
 
 export function showNow({ jobs, couriers, waits, time, longest_wait_s: longest, long_wait_s: limit }) {
-  const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0),
-    tooLong = waiting && (longest >= limit || !total(couriers)) ? "bad" : null;
+  const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0);
+  const tooLong = waiting && (longest >= limit || !total(couriers)) ? "bad" : null;
   $("now-title").textContent = inPast() ? gettext("At {time}", { time: moment(time) }) : gettext("Now");
   figures($("now"), [
     [gettext("jobs waiting"), number(waiting), "", "", tooLong],
@@ -68,9 +68,9 @@ function showRound(round) {
 // --- distributions
 
 function showCharts({ waits: { accept, pickup }, earnings: { online, engaged } }) {
-  const accepted = total(accept.counts),
-    pickedUp = total(pickup.counts),
-    pay = (value) => money(value, market.currency, true);
+  const accepted = total(accept.counts);
+  const pickedUp = total(pickup.counts);
+  const pay = (value) => money(value, market.currency, true);
   const waits = [
     accepted
       ? gettext("Jobs accepted: {count}, after {duration} on average.", {
@@ -142,8 +142,8 @@ function openFamily(family) {
   const rows = [...catalogue.values()]
     .filter((row) => row.family === family)
     .map(({ slug, name, unit, formula }) => {
-      const value = measures[slug],
-        parts = value !== null && typeof value === "object" ? Object.entries(value) : [["", value]];
+      const value = measures[slug];
+      const parts = value !== null && typeof value === "object" ? Object.entries(value) : [["", value]];
       const lines = parts.map(([key, one]) =>
         el("div", {}, key && `${words(key)}: `, measured(one, unit, key, market.currency)),
       );

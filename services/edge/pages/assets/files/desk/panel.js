@@ -11,9 +11,10 @@ import { $, attempting, badge, button, el, errorLine, iconButton } from "/assets
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-const PAGE = 12,
-  REFRESH_MS = 15_000;
-// By kind: the function that loads {title, label, parts, view}. ``label``: [text, tone]. ``view``: {job, found}, where `found` is a response of GetCourier.
+const PAGE = 12;
+const REFRESH_MS = 15_000;
+// By kind: the function that loads {title, label, parts, view}. ``label``: [text, tone]. ``view``: {job, found}, where
+// `found` is a response of GetCourier.
 const loaderOf = (kind) =>
   ({
     job: jobPanel,
@@ -25,11 +26,11 @@ const loaderOf = (kind) =>
     zone: zonePanel,
   })[kind];
 // version: what the board said about the subject at the last load. opener: the element that had the focus before.
-let shown = null,
-  loads = 0,
-  version = "",
-  loadedMs = 0,
-  opener = null;
+let shown = null;
+let loads = 0;
+let version = "";
+let loadedMs = 0;
+let opener = null;
 const label = badge("");
 
 /** Create a part of the panel with a heading. */
@@ -40,8 +41,8 @@ export const phoneLink = (phone) => phone && el("a", { href: `tel:${phone.replac
 
 /** Load the history of a job or courier. ``subject``: {jobId} or {courierId}. */
 export async function historyPart(subject) {
-  const list = el("ol", { id: "timeline" }),
-    problem = errorLine();
+  const list = el("ol", { id: "timeline" });
+  const problem = errorLine();
   let pageToken = "";
   const load = async () => {
     const { entries = [], nextPageToken = "" } = await ask("OperationsService/GetTimeline", {
@@ -62,8 +63,8 @@ export async function historyPart(subject) {
   };
   const earlier = button(gettext("Show earlier entries"), attempting(problem, load), { class: "small" });
   await load().catch((error) => {
-    if (error.code !== "not_found") throw error;
-  }); // a new courier has no history
+    if (error.code !== "not_found") throw error; // a new courier has no history
+  });
   return list.children.length ? part(gettext("History"), list, problem, earlier) : null;
 }
 
@@ -83,8 +84,8 @@ function versionOf({ kind, id }) {
 
 /** Load the subject and show it. Only the last load counts, so an old response never replaces a newer one. */
 async function load() {
-  const own = ++loads,
-    target = shown;
+  const own = ++loads;
+  const target = shown;
   if (!target) return;
   version = versionOf(target);
   loadedMs = performance.now();

@@ -6,14 +6,14 @@ import { exactTime, localTime, share, timestamp, typedTime } from "/assets/share
 import { gettext } from "/assets/shared/language.js";
 
 // Playing shows a step of the market in each frame.
-const STEP_S = 60,
-  FRAME_MS = 500,
-  HOUR_S = 3600;
-let show = () => {},
-  now = 0,
-  playing = false,
-  asked = 0,
-  run = 0;
+const STEP_S = 60;
+const FRAME_MS = 500;
+const HOUR_S = 3600;
+let show = () => {};
+let now = 0;
+let playing = false;
+let asked = 0;
+let run = 0;
 
 /** Whether the page shows an earlier moment, so that it must not draw the present. */
 export const inPast = () => "past" in document.body.dataset;

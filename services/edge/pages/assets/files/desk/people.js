@@ -48,14 +48,14 @@ function profileFields({ displayName = "", phone = "" } = {}) {
 }
 
 function formDialog(title, controls, action, work) {
-  const problem = errorLine(),
-    form = el(
-      "form",
-      { onsubmit: attempting(problem, () => work(dialog, form)) },
-      ...controls,
-      problem,
-      el("div", { class: "buttons end" }, el("button", { class: "primary" }, action)),
-    );
+  const problem = errorLine();
+  const form = el(
+    "form",
+    { onsubmit: attempting(problem, () => work(dialog, form)) },
+    ...controls,
+    problem,
+    el("div", { class: "buttons end" }, el("button", { class: "primary" }, action)),
+  );
   const dialog = openDialog(title, form, "narrow");
 }
 
@@ -82,8 +82,8 @@ async function invite(form, personId, role) {
 
 /** Invite a new person. */
 export function openInvitation() {
-  const role = choice({}, ROLES),
-    { controls, values } = profileFields();
+  const role = choice({}, ROLES);
+  const { controls, values } = profileFields();
   let personId = "";
   formDialog(
     gettext("Invite a new person"),
@@ -102,17 +102,17 @@ export function openInvitation() {
 
 /** Return the buttons about a courier or client. ``done()``: runs after a change. */
 export function personButtons(profile, role, done) {
-  const { personId } = profile,
-    name = nameOf(personId),
-    explained = (text) => [el("p", {}, text)];
+  const { personId } = profile;
+  const name = nameOf(personId);
+  const explained = (text) => [el("p", {}, text)];
   const titles = [
     role === "courier" ? gettext("Name, phone and status") : gettext("Name and phone"),
     gettext("New link"),
     gettext("Sign out everywhere"),
   ];
   const edit = () => {
-    const { controls, values } = profileFields(profile),
-      status = choice({}, STATUSES);
+    const { controls, values } = profileFields(profile);
+    const status = choice({}, STATUSES);
     status.value = profile.employmentStatus ?? status.value;
     if (role === "courier") controls.push(field(gettext("Employment status"), status));
     formDialog(titles[0], controls, gettext("Save"), async (dialog) => {

@@ -41,13 +41,11 @@ async function loadProfile(personId) {
 
 /** Who owes what: "owes $6.00", "is owed $6.00" or "settled". */
 function balanceText({ balance }) {
-  const owed = minorUnits(balance?.minorUnits),
-    amount = money(owed > 0 ? owed : -owed, currencyOf(balance));
-  return owed > 0
-    ? gettext("is owed {amount}", { amount })
-    : owed < 0
-      ? gettext("owes {amount}", { amount })
-      : gettext("settled");
+  const owed = minorUnits(balance?.minorUnits);
+  const amount = money(owed > 0 ? owed : -owed, currencyOf(balance));
+  if (owed > 0) return gettext("is owed {amount}", { amount });
+  if (owed < 0) return gettext("owes {amount}", { amount });
+  return gettext("settled");
 }
 
 /** A link to a person's account, if it is open. */
@@ -91,8 +89,8 @@ export async function courierPanel(courierId) {
     listJobs({ courierId }),
     historyPart({ courierId }),
   ]);
-  const { courier, admission, admissionFaults = [], jobs = [] } = found,
-    title = nameOf(courierId);
+  const { courier, admission, admissionFaults = [], jobs = [] } = found;
+  const title = nameOf(courierId);
   // The board's jobs have the newest ETAs.
   const stops = stopItems(courier.plan, new Map(jobs.map((job) => [job.jobId, board.jobs.get(job.jobId) ?? job])));
   return {
@@ -117,8 +115,8 @@ export async function courierPanel(courierId) {
 }
 
 export async function couriersPanel(ids) {
-  const couriers = ids.split(","),
-    title = ngettext("{count} courier", "{count} couriers", couriers.length);
+  const couriers = ids.split(",");
+  const title = ngettext("{count} courier", "{count} couriers", couriers.length);
   return {
     title,
     parts: [
@@ -136,9 +134,9 @@ export async function clientPanel(clientId) {
     accountFact(clientId),
   ]);
   const own = Object.entries(status.ownLimits ?? {})
-      .map(([name, value]) => `${LIMITS[name]}: ${number(value)}`)
-      .join(", "),
-    title = nameOf(clientId);
+    .map(([name, value]) => `${LIMITS[name]}: ${number(value)}`)
+    .join(", ");
+  const title = nameOf(clientId);
   const open = gettext("{count} of at most {limit}", {
     count: number(status.openJobCount ?? 0),
     limit: number(status.limits.openJobs),
@@ -167,10 +165,10 @@ export async function clientPanel(clientId) {
 
 export async function accountPanel(personId) {
   const [{ account, transfers = [] }] = await Promise.all([
-      ask("PayService/GetAccount", { personId }),
-      loadProfile(personId),
-    ]),
-    erasure = account.postponedErasure;
+    ask("PayService/GetAccount", { personId }),
+    loadProfile(personId),
+  ]);
+  const erasure = account.postponedErasure;
   const rows = transfers
     .slice(-PAGE)
     .toReversed()
@@ -210,10 +208,10 @@ export async function accountPanel(personId) {
 
 export async function zonePanel(zone) {
   const [{ pauses = [] }, jobs] = await Promise.all([
-      ask("OversightService/GetZones"),
-      listJobs({ zone, states: WITHOUT_COURIER }),
-    ]),
-    pause = pauses.find((one) => one.zone === zone);
+    ask("OversightService/GetZones"),
+    listJobs({ zone, states: WITHOUT_COURIER }),
+  ]);
+  const pause = pauses.find((one) => one.zone === zone);
   const intake = pause ? gettext("refused until {time}", { time: when(pause.untilTime) }) : gettext("accepted");
   return {
     title: zone,

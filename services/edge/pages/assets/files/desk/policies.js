@@ -5,9 +5,9 @@ import { seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
-let wanted = null,
-  id = "",
-  notice = 0;
+let wanted = null;
+let id = "";
+let notice = 0;
 
 function say(text, isError = false) {
   $("policy-error").textContent = isError ? text : "";

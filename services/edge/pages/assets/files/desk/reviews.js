@@ -31,9 +31,9 @@ const KINDS = {
   REVIEW_KIND_RATING: gettext("Rating"),
   REVIEW_KIND_PROGRESS: gettext("Progress report"),
 };
-let waiting = [],
-  checksum = -1,
-  now = Date.now();
+let waiting = [];
+let checksum = -1;
+let now = Date.now();
 
 const isHold = (review) => review.kind === "REVIEW_KIND_PROGRESS" && (review.heldPay ?? review.heldCharges);
 const titleOf = (review) =>
@@ -116,8 +116,8 @@ export async function showReview(target) {
   box.hidden = target?.kind !== "review";
   if (box.hidden) return;
   if (!waiting.some((one) => one.reviewId === target.id)) await load();
-  const review = waiting.find((one) => one.reviewId === target.id),
-    title = el("h2", { tabindex: "-1" }, review ? titleOf(review) : gettext("Review"));
+  const review = waiting.find((one) => one.reviewId === target.id);
+  const title = el("h2", { tabindex: "-1" }, review ? titleOf(review) : gettext("Review"));
   box.replaceChildren(title);
   title.focus({ preventScroll: true });
   box.scrollIntoView({ block: "nearest" });
@@ -125,30 +125,21 @@ export async function showReview(target) {
     box.append(el("p", {}, gettext("This review is already decided, or does not exist.")));
     return;
   }
-  const problemLine = errorLine(),
-    id = requestId();
-  const claim = el(
-    "button",
-    {
-      type: "button",
-      onclick: async () => {
-        try {
-          const claimed = await ask("OversightService/ClaimReview", {
-            requestId: id,
-            reviewerId: viewerId(),
-            reviewId: review.reviewId,
-          });
-          claim.remove();
-          problemLine.remove();
-          box.append(evidenceOf(claimed), decisionForm(claimed.review));
-          box.querySelector("form select").focus();
-        } catch (problem) {
-          problemLine.textContent = problem.message;
-        }
-      },
-    },
-    gettext("Claim it and see the evidence"),
-  );
+  const problemLine = errorLine();
+  const id = requestId();
+  const showEvidence = async () => {
+    try {
+      const request = { requestId: id, reviewerId: viewerId(), reviewId: review.reviewId };
+      const claimed = await ask("OversightService/ClaimReview", request);
+      claim.remove();
+      problemLine.remove();
+      box.append(evidenceOf(claimed), decisionForm(claimed.review));
+      box.querySelector("form select").focus();
+    } catch (problem) {
+      problemLine.textContent = problem.message;
+    }
+  };
+  const claim = el("button", { type: "button", onclick: showEvidence }, gettext("Claim it and see the evidence"));
   box.append(
     el(
       "p",
@@ -163,10 +154,15 @@ export async function showReview(target) {
   );
 }
 
+function resultsOf(review) {
+  if (review.kind === "REVIEW_KIND_STANDING") return STANDINGS;
+  return isHold(review) ? HOLDS : RESULTS;
+}
+
 function decisionForm(review) {
   const aboutAccount = review.kind === "REVIEW_KIND_STANDING";
   // No result is chosen at first: the reviewer decides, not a default.
-  const options = [["", gettext("Choose a result")], ...(aboutAccount ? STANDINGS : isHold(review) ? HOLDS : RESULTS)];
+  const options = [["", gettext("Choose a result")], ...resultsOf(review)];
   const result = choice(
     {
       required: true,
@@ -177,16 +173,16 @@ function decisionForm(review) {
     options,
   );
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
-  const amount = el("input", AMOUNT),
-    paid = field(
-      gettext("Compensation in {currency}", { currency: market.currency.code }),
-      amount,
-      isHold(review)
-        ? gettext("In addition to the held money. Empty: none.")
-        : gettext("For the loss from the decision. Empty: none."),
-    );
-  const problemLine = errorLine(),
-    id = requestId();
+  const amount = el("input", AMOUNT);
+  const paid = field(
+    gettext("Compensation in {currency}", { currency: market.currency.code }),
+    amount,
+    isHold(review)
+      ? gettext("In addition to the held money. Empty: none.")
+      : gettext("For the loss from the decision. Empty: none."),
+  );
+  const problemLine = errorLine();
+  const id = requestId();
   paid.hidden = true;
   const decide = async (event) => {
     event.preventDefault();

@@ -1,4 +1,5 @@
-// The search for jobs, couriers, clients and zones. It starts while the operator types, and takes the place of the job list.
+// The search for jobs, couriers, clients and zones. It starts while the operator types, and takes the place of the job
+// list.
 import { linkTo, onChoice } from "/assets/desk/address.js";
 import { learnNames, nameOf } from "/assets/desk/board.js";
 import { jobItem, jobRow } from "/assets/desk/job_list.js";
@@ -8,10 +9,10 @@ import { $, el } from "/assets/shared/elements.js";
 import { jobState } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-const DELAY_MS = 150,
-  SHOWN = 20;
-let timer = 0,
-  latest = 0;
+const DELAY_MS = 150;
+const SHOWN = 20;
+let timer = 0;
+let latest = 0;
 
 const result = (kind, id, name, fact) =>
   el(
@@ -25,8 +26,8 @@ const result = (kind, id, name, fact) =>
   );
 
 async function find(text) {
-  const request = { filter: { text }, pageSize: SHOWN },
-    part = text.toLowerCase();
+  const request = { filter: { text }, pageSize: SHOWN };
+  const part = text.toLowerCase();
   const [{ jobs = [] }, { couriers = [] }, { profiles = [] }] = await Promise.all([
     ask("OperationsService/ListJobs", request),
     ask("OperationsService/ListCouriers", request),
@@ -37,18 +38,18 @@ async function find(text) {
     ...profiles.filter(({ roles }) => roles?.includes("client")).map(({ personId }) => personId),
     ...jobs.map(({ clientId }) => clientId).filter((id) => id.toLowerCase().includes(part)),
   ]);
-  const ids = jobs.map(({ jobId }) => jobId),
-    rows = [
-      ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))),
-      ...couriers.map(({ courier: { courierId } }) =>
-        result("courier", courierId, nameOf(courierId), gettext("courier")),
-      ),
-      ...[...clients].map((id) => result("client", id, nameOf(id), gettext("client"))),
-      ...map.zoneNames
-        .filter((name) => name.toLowerCase().includes(part))
-        .slice(0, SHOWN)
-        .map((name) => result("zone", name, name, gettext("zone"))),
-    ];
+  const ids = jobs.map(({ jobId }) => jobId);
+  const rows = [
+    ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))),
+    ...couriers.map(({ courier: { courierId } }) =>
+      result("courier", courierId, nameOf(courierId), gettext("courier")),
+    ),
+    ...[...clients].map((id) => result("client", id, nameOf(id), gettext("client"))),
+    ...map.zoneNames
+      .filter((name) => name.toLowerCase().includes(part))
+      .slice(0, SHOWN)
+      .map((name) => result("zone", name, name, gettext("zone"))),
+  ];
   const together =
     ids.length > 1
       ? [
@@ -68,8 +69,8 @@ async function find(text) {
 
 /** Show the results for the text in the field, or the job list if it is empty. */
 export async function search() {
-  const text = $("find").value.trim(),
-    own = ++latest;
+  const text = $("find").value.trim();
+  const own = ++latest;
   clearTimeout(timer);
   const [rows, sentence] = text ? await find(text).catch((problem) => [[], problem.message]) : [[], ""];
   if (own !== latest) return; // the text has changed since

@@ -12,12 +12,12 @@ import { reportForm } from "/assets/shared/reports.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
-let me = "",
-  statement = null,
-  decisions = new Map(),
-  nextPage = "",
-  busy = false,
-  again = false;
+let me = "";
+let statement = null;
+let decisions = new Map();
+let nextPage = "";
+let busy = false;
+let again = false;
 
 // What the measures with a researcher's name mean for a courier, by slug.
 const MEANINGS = {
@@ -45,8 +45,8 @@ async function loadStatement() {
     period: { date: localDate(market.time), length: $("period").value },
   });
   drawHours();
-  const { total, tips, held, perOnlineHour, perEngagedHour, jobs, tasks } = statement,
-    currency = currencyOf(total);
+  const { total, tips, held, perOnlineHour, perEngagedHour, jobs, tasks } = statement;
+  const currency = currencyOf(total);
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
   figures($("pay-figures"), [
@@ -57,8 +57,8 @@ async function loadStatement() {
     [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)],
     [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
   ]);
-  const lines = statement.lines ?? [],
-    byLine = Map.groupBy(lines, lineOf);
+  const lines = statement.lines ?? [];
+  const byLine = Map.groupBy(lines, lineOf);
   $("pay-sums").replaceChildren(
     table(
       gettext("In this period"),
@@ -85,19 +85,19 @@ async function loadStatement() {
 }
 
 function drawAccount(currency) {
-  const { account: { balance, postponedErasure } = {}, transfers = [] } = statement,
-    owed = minorUnits(balance?.minorUnits);
-  $("account").textContent = [
-    owed > 0 && gettext("You are owed {amount}.", { amount: money(owed, currency) }),
-    owed < 0 && gettext("You owe {amount}.", { amount: money(-owed, currency) }),
-    postponedErasure &&
-      gettext(
-        "You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.",
-        { time: when(postponedErasure.dueTime) },
-      ),
-  ]
-    .filter(Boolean)
-    .join(" ");
+  const { account: { balance, postponedErasure } = {}, transfers = [] } = statement;
+  const owed = minorUnits(balance?.minorUnits);
+  const sentences = [];
+  if (owed > 0) sentences.push(gettext("You are owed {amount}.", { amount: money(owed, currency) }));
+  if (owed < 0) sentences.push(gettext("You owe {amount}.", { amount: money(-owed, currency) }));
+  if (postponedErasure) {
+    const waits = gettext(
+      "You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.",
+      { time: when(postponedErasure.dueTime) },
+    );
+    sentences.push(waits);
+  }
+  $("account").textContent = sentences.join(" ");
   $("transfers").hidden = !transfers.length;
   $("transfers").replaceChildren(
     table(
@@ -120,8 +120,8 @@ const timeAndJob = ({ time, jobId, jobNumber }) =>
 
 function drawHours() {
   if (!statement) return;
-  const atPickup = seconds(statement.atPickup),
-    toPickup = seconds(statement.toPickup) - atPickup;
+  const atPickup = seconds(statement.atPickup);
+  const toPickup = seconds(statement.toPickup) - atPickup;
   const rows = [
     ["waiting for jobs", "free", seconds(statement.waiting)],
     ["en route to pickup", "to-pickup", toPickup],
@@ -189,7 +189,8 @@ function row(one) {
 
 function drawDecisions() {
   if (!$("decisions").contains(document.activeElement))
-    $("decisions").replaceChildren(...[...decisions.values()].map(row)); // keep the list while it has the keyboard focus
+    // Keep the list while it has the keyboard focus.
+    $("decisions").replaceChildren(...[...decisions.values()].map(row));
   $("more").hidden = !nextPage;
 }
 
@@ -199,8 +200,8 @@ const byId = (rows) => rows.map((one) => [one.decisionId, one]);
 
 /** Put the newest decisions before the loaded ones. */
 async function loadDecisions() {
-  const page = await listDecisions(""),
-    newest = page.decisions ?? [];
+  const page = await listDecisions("");
+  const newest = page.decisions ?? [];
   // If none of them is loaded, decisions may be missing between them and the loaded ones.
   if (!newest.some((one) => decisions.has(one.decisionId))) {
     decisions.clear();
@@ -225,9 +226,9 @@ async function openDecision({ decisionId }) {
 }
 
 function contestForm(decisionId) {
-  const statement = el("textarea", { rows: 3, maxlength: 2000, required: true }),
-    problem = errorLine(),
-    result = el("p", { id: "contested", role: "status" });
+  const statement = el("textarea", { rows: 3, maxlength: 2000, required: true });
+  const problem = errorLine();
+  const result = el("p", { id: "contested", role: "status" });
   const onsubmit = attempting(problem, async () => {
     const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", {
       requestId: `contest:${decisionId}`,

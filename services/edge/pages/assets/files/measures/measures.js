@@ -1,4 +1,5 @@
-// The page of the couriers' representatives: the policy, documents and measures of the whole market. It shows no single people.
+// The page of the couriers' representatives: the policy, documents and measures of the whole market. It shows no single
+// people.
 import { ask, loadMarket } from "/assets/shared/calls.js";
 import { $, choice, el, field, table } from "/assets/shared/elements.js";
 import { epoch, exactTime, FAMILY_NAMES, measured, words } from "/assets/shared/formats.js";

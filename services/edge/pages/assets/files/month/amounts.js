@@ -20,7 +20,10 @@ export const monthName = (month) =>
     Date.parse(`${month}-01`),
   );
 
-/** Return the [name, heading] of the columns in which any of the rows has an amount. The fares or the pay and the total are always there. */
+/**
+ * Return the [name, heading] of the columns in which any of the rows has an amount. The fares or the pay and the total
+ * are always there.
+ */
 export function columnsOf(account, rows) {
   const columns = {
     work: account === CLIENT ? gettext("Fares") : gettext("Pay"),

@@ -35,19 +35,19 @@ let chosen = "";
 
 /** Fill an empty container with the month. */
 export async function showMonth(container) {
-  const error = errorLine(),
-    heading = el("h2", { tabindex: "-1", "aria-live": "polite" }),
-    state = el("span"),
-    body = el("div", { class: "stack" });
-  let shown = null,
-    policy = null,
-    latest = 0;
+  const error = errorLine();
+  const heading = el("h2", { tabindex: "-1", "aria-live": "polite" });
+  const state = el("span");
+  const body = el("div", { class: "stack" });
+  let shown = null;
+  let policy = null;
+  let latest = 0;
   const load = async () => {
-    const mine = ++latest,
-      [found, rules] = await Promise.all([
-        wholeList("PayService/GetMonth", { month: chosen }, "periods"),
-        policy ?? loadMarket(),
-      ]);
+    const mine = ++latest;
+    const [found, rules] = await Promise.all([
+      wholeList("PayService/GetMonth", { month: chosen }, "periods"),
+      policy ?? loadMarket(),
+    ]);
     if (mine !== latest) return;
     [shown, policy] = [found, rules];
     heading.textContent = monthName(shown.month);
@@ -79,8 +79,8 @@ export async function showMonth(container) {
     });
   const later = iconButton("next", gettext("Next month"), step(1), { disabled: true });
   const askForAll = () => {
-    const periods = shown.periods.filter(isOpen),
-      settleAll = settling(() => periods);
+    const periods = shown.periods.filter(isOpen);
+    const settleAll = settling(() => periods);
     const question = ngettext(
       "Is {count} amount paid? You cannot undo this.",
       "Are all {count} amounts paid? You cannot undo this.",
@@ -164,11 +164,11 @@ function contentOf({ month, periods, totals = [] }, policy, actions) {
         ),
       ),
     ];
-  const of = (account) => totals.find((total) => total.account === account)?.amounts ?? {},
-    [clients, couriers] = [CLIENT, "ACCOUNT_COURIER"].map(of);
+  const of = (account) => totals.find((total) => total.account === account)?.amounts ?? {};
+  const [clients, couriers] = [CLIENT, "ACCOUNT_COURIER"].map(of);
   // Above 0, the market gets the amount. Below 0, it pays.
-  const list = el("dl", { class: "figures card" }),
-    due = periods.map(({ account, amounts }) => minorUnits(amounts.open) * (account === CLIENT ? 1n : -1n));
+  const list = el("dl", { class: "figures card" });
+  const due = periods.map(({ account, amounts }) => minorUnits(amounts.open) * (account === CLIENT ? 1n : -1n));
   figures(
     list,
     [
@@ -197,12 +197,12 @@ function contentOf({ month, periods, totals = [] }, policy, actions) {
 /** Create the table of one role. ``limit``: the most rows to show. */
 function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
   periods.sort((one, other) => names.compare(nameOf(one), nameOf(other)));
-  const columns = columnsOf(total.account, periods),
-    title = ROLES[total.account];
+  const columns = columnsOf(total.account, periods);
+  const title = ROLES[total.account];
   const rows = periods.slice(0, limit).map((period, place) => {
-    const follows = periods[place - 1]?.personId === period.personId,
-      since =
-        follows && el("small", { class: "quiet" }, gettext("since {time}", { time: shortTime(period.startTime) }));
+    const follows = periods[place - 1]?.personId === period.personId;
+    const since =
+      follows && el("small", { class: "quiet" }, gettext("since {time}", { time: shortTime(period.startTime) }));
     const name = el(
       "div",
       { class: "month-name" },
@@ -267,11 +267,11 @@ async function openAccounts() {
     wholeList("OperationsService/ListOpenAccounts", {}, "accounts"),
     wholeList("PeopleService/ListProfiles", {}, "profiles"),
   ]);
-  const title = gettext("Open accounts"),
-    known = new Map(profiles.map((profile) => [profile.personId, nameOf(profile)]));
+  const title = gettext("Open accounts");
+  const known = new Map(profiles.map((profile) => [profile.personId, nameOf(profile)]));
   const rows = accounts.map(({ personId, balance, openTime, postponedErasure }) => {
-    const amount = minorUnits(balance.minorUnits),
-      text = moneyOf({ ...balance, minorUnits: amount < 0n ? -amount : amount });
+    const amount = minorUnits(balance.minorUnits);
+    const text = moneyOf({ ...balance, minorUnits: amount < 0n ? -amount : amount });
     const erasure =
       postponedErasure && badge(gettext("erasure due {time}", { time: shortTime(postponedErasure.dueTime) }), "warn");
     return [

@@ -19,9 +19,9 @@ import { AMOUNT, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
 
 /** Open a Period of a month. ``reload()``: shows the month again. */
 export async function openPeriod(month, period, reload) {
-  const { personId, account, settleSequence } = period,
-    error = errorLine(),
-    place = el("div");
+  const { personId, account, settleSequence } = period;
+  const error = errorLine();
+  const place = el("div");
   const tools = el(
     "div",
     { class: "buttons" },
@@ -44,17 +44,17 @@ export async function openPeriod(month, period, reload) {
       wholeList("PayService/GetMonth", { month, personId }, "periods"),
       wholeList("PayService/ListMonthLines", { month, personId }, "lines"),
     ]);
-    const isSame = (one) => one.account === account && one.settleSequence === settleSequence,
-      now = periods.find(isSame),
-      lines = all.lines.filter(isSame);
+    const isSame = (one) => one.account === account && one.settleSequence === settleSequence;
+    const now = periods.find(isSame);
+    const lines = all.lines.filter(isSame);
     if (!now) {
       dialog.close();
       await reload();
       return;
     }
-    const columns = columnsOf(account, lines),
-      hasReferences = lines.some((line) => line.reference),
-      reference = (cell) => (hasReferences ? [cell] : []);
+    const columns = columnsOf(account, lines);
+    const hasReferences = lines.some((line) => line.reference);
+    const reference = (cell) => (hasReferences ? [cell] : []);
     const rows = lines.map((line) => [
       [shortTime(line.time), "unbroken"],
       line.jobNumber ? `#${line.jobNumber}` : "",
@@ -76,11 +76,11 @@ export async function openPeriod(month, period, reload) {
 }
 
 function paymentForm(month, period, close, reload) {
-  const open = minorUnits(period.amounts.open),
-    whole = open < 0n ? -open : open,
-    error = errorLine();
-  const amount = el("input", { ...AMOUNT, placeholder: typedAmount(whole) }),
-    reference = el("input", { maxlength: 140, placeholder: month });
+  const open = minorUnits(period.amounts.open);
+  const whole = open < 0n ? -open : open;
+  const error = errorLine();
+  const amount = el("input", { ...AMOUNT, placeholder: typedAmount(whole) });
+  const reference = el("input", { maxlength: 140, placeholder: month });
   const send = (release) =>
     attempting(error, async () => {
       if (!form.reportValidity()) return;

@@ -33,8 +33,8 @@ export async function openTariff(clientId) {
       tariff.fares?.find((own) => own.kind === usual.kind),
     ),
   );
-  const error = errorLine(),
-    reason = el("input", { required: true, maxlength: 400, value: gettext("Agreed with the client") });
+  const error = errorLine();
+  const reason = el("input", { required: true, maxlength: 400, value: gettext("Agreed with the client") });
   const save = attempting(error, async () => {
     await ask("OperationsService/SetClientTariff", {
       requestId: requestId(),
@@ -73,7 +73,10 @@ export async function openTariff(clientId) {
   );
 }
 
-/** Create the fields of one kind of job. ``read()`` returns its Tariff in a list, which is empty if the policy's applies. */
+/**
+ * Create the fields of one kind of job. ``read()`` returns its Tariff in a list, which is empty if the policy's
+ * applies.
+ */
 function partOf(usual, own) {
   const shown = own ?? usual;
   const inputs = Object.keys(RATES).map((name) => [

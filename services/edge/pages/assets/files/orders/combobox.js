@@ -3,16 +3,19 @@ import { el, field } from "/assets/shared/elements.js";
 
 const PAUSE_MS = 180;
 
-/** Create the field. ``search(text, signal)`` resolves to options, [{title, detail, value}], or to a sentence that says why there are none.
- * ``chosen(value)`` runs for a choice, and with null when the text changes. Enter and Tab choose the marked option. */
+/**
+ * Create the field. ``search(text, signal)`` resolves to options, [{title, detail, value}], or to a sentence that says
+ * why there are none. ``chosen(value)`` runs for a choice, and with null when the text changes. Enter and Tab choose
+ * the marked option.
+ */
 export function combobox(label, input, search, chosen) {
-  const made = field(label, input),
-    list = el("ul", { id: `${input.id}-options`, role: "listbox", "aria-label": label, hidden: true }),
-    status = el("p", { role: "status" });
-  let options = [],
-    marked = -1,
-    timer = 0,
-    searching = null;
+  const made = field(label, input);
+  const list = el("ul", { id: `${input.id}-options`, role: "listbox", "aria-label": label, hidden: true });
+  const status = el("p", { role: "status" });
+  let options = [];
+  let marked = -1;
+  let timer = 0;
+  let searching = null;
   for (const [name, value] of Object.entries({
     role: "combobox",
     "aria-autocomplete": "list",
@@ -69,6 +72,16 @@ export function combobox(label, input, search, chosen) {
     }, delayMs);
   }
 
+  /** Mark the next option, or with a ``step`` of -1 the previous one. A closed list opens instead. */
+  function move(step) {
+    if (list.hidden) {
+      suggest(0);
+      return;
+    }
+    const from = step < 0 ? Math.max(marked, 0) : marked;
+    mark((from + step + options.length) % options.length);
+  }
+
   input.addEventListener("input", () => {
     mark(-1);
     chosen(null);
@@ -80,10 +93,9 @@ export function combobox(label, input, search, chosen) {
   input.addEventListener("blur", () => show([]));
   list.addEventListener("mousedown", (event) => event.preventDefault()); // the focus stays in the field
   input.addEventListener("keydown", (event) => {
-    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key],
-      isOpen = !list.hidden || searching;
-    if (step && list.hidden) suggest(0);
-    else if (step) mark((Math.max(marked, step < 0 ? 0 : -1) + step + options.length) % options.length);
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    const isOpen = !list.hidden || searching;
+    if (step) move(step);
     else if (["Enter", "Tab"].includes(event.key) && marked >= 0) choose(marked);
     else if (event.key === "Escape" && isOpen) show([]);
     if (step || (isOpen && ["Enter", "Escape"].includes(event.key))) event.preventDefault();

@@ -1,4 +1,5 @@
-// What the order form and the import share: the fields for a client, an address and the kind of job, and the texts of errors.
+// What the order form and the import share: the fields for a client, an address and the kind of job, and the texts of
+// errors.
 import { combobox } from "/assets/orders/combobox.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { choice, el, field } from "/assets/shared/elements.js";
@@ -40,7 +41,10 @@ const detailOf = (problem, type) =>
   problem.details?.find((detail) => detail.type === `google.rpc.${type}`)?.debug ?? {};
 export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
 
-/** Return [path of a field, sentence] for each violation of a failed call. The path is empty if the error names no field. */
+/**
+ * Return [path of a field, sentence] for each violation of a failed call. The path is empty if the error names no
+ * field.
+ */
 export const violationsOf = (problem) =>
   (detailOf(problem, "BadRequest").fieldViolations ?? [{ description: problem.message }]).map(
     ({ field: path = "", description }) => [path, sentenceOf(reasonOf(problem), description)],
@@ -48,7 +52,10 @@ export const violationsOf = (problem) =>
 
 // --- Places
 
-/** A field whose `place` is a chosen address, or null. `isRough`: only its street is on the map. ``changed()``: runs for each change by the viewer. */
+/**
+ * A field whose `place` is a chosen address, or null. `isRough`: only its street is on the map. ``changed()``: runs for
+ * each change by the viewer.
+ */
 export class AddressField {
   place = null;
   isRough = false;
@@ -99,7 +106,9 @@ async function searchAddresses(text, near, signal) {
 
 // --- Clients
 
-/** A field whose `profile` is the chosen client, or null. An operator can also name a new one. A client sees no field. */
+/**
+ * A field whose `profile` is the chosen client, or null. An operator can also name a new one. A client sees no field.
+ */
 export class ClientField {
   profile = null;
   #isNew = false;
@@ -135,8 +144,8 @@ export class ClientField {
   /** Store a new client, and ``place`` as the client's usual pickup. */
   async save(place = undefined) {
     if (!this.#isNew && !place) return;
-    const { personId, displayName } = this.profile,
-      added = this.#isNew ? { displayName, phone: this.phone.value.trim(), roles: ["client"] } : {};
+    const { personId, displayName } = this.profile;
+    const added = this.#isNew ? { displayName, phone: this.phone.value.trim(), roles: ["client"] } : {};
     this.profile = (
       await ask("PeopleService/SetProfile", { requestId: requestId(), personId, place, ...added })
     ).profile;
@@ -164,14 +173,17 @@ async function searchClients(text, signal) {
 
 // --- Kinds of job
 
-/** Create the choice between a delivery and a ride. Its field is hidden if the market serves only one. The browser remembers the choice. */
+/**
+ * Create the choice between a delivery and a ride. Its field is hidden if the market serves only one. The browser
+ * remembers the choice.
+ */
 export function kindChoice(policy) {
   const served = [
     [DELIVERY, gettext("Delivery")],
     ["JOB_KIND_RIDE", gettext("Ride")],
   ].filter(([kind]) => policy.fares.some((fare) => fare.kind === kind));
-  const select = choice({ onchange: () => localStorage.setItem("kind", select.value) }, served),
-    made = field(gettext("Kind"), select);
+  const select = choice({ onchange: () => localStorage.setItem("kind", select.value) }, served);
+  const made = field(gettext("Kind"), select);
   select.selectedIndex = Math.max(
     served.findIndex(([kind]) => kind === localStorage.getItem("kind")),
     0,

@@ -33,13 +33,16 @@ import {
   typedTime,
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { lineOf, StreetMap } from "/assets/shared/map.js";
+import { lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
 import { AMOUNT, market, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
 
-const MOST_STOPS = 8,
-  PAUSE_MS = 250;
+const MOST_STOPS = 8;
+const PAUSE_MS = 250;
 
-/** Open the form. ``clientId``: the client, whom an operator can also choose in it. ``onPlaced(job)``: runs for each placed job. */
+/**
+ * Open the form. ``clientId``: the client, whom an operator can also choose in it. ``onPlaced(job)``: runs for each
+ * placed job.
+ */
 export async function openOrderForm({ clientId = "", onPlaced = () => {} } = {}) {
   try {
     await new OrderForm(await loadMarket(), clientId, (job) => {
@@ -108,15 +111,16 @@ class OrderForm {
   #map = null;
   #dialog = null;
   #timer = 0;
-  // The price that the viewer has last seen, and the call that places the job. A second attempt repeats that call, so that it places one job.
+  // The price that the viewer has last seen, and the call that places the job. A second attempt repeats that call, so
+  // that it places one job.
   #priced = null;
   #placing = null;
   #pickupIsUsual = false;
 
   constructor(policy, clientId, placed) {
-    const input = (attributes) => el("input", attributes),
-      time = () => input({ type: "time" }),
-      changed = () => this.#changed();
+    const input = (attributes) => el("input", attributes);
+    const time = () => input({ type: "time" });
+    const changed = () => this.#changed();
     this.placed = placed;
     this.client = new ClientField(clientId, () => this.#clientChanged());
     [this.kind, this.kindField] = kindChoice(policy);
@@ -157,9 +161,11 @@ class OrderForm {
     for (const control of [this.kind, ...Object.values(this.inputs)]) control.addEventListener("change", changed);
   }
 
-  async open() {
-    const { inputs } = this,
-      fields = (...rows) => el("div", { class: "fields" }, ...rows.map(([label, control]) => field(label, control)));
+  /** Create the column with all that people enter. */
+  #entries() {
+    const { inputs } = this;
+    const fields = (...rows) =>
+      el("div", { class: "fields" }, ...rows.map(([label, control]) => field(label, control)));
     const folded = (summary, ...content) =>
       el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, ...content));
     this.pickup.element.append(this.rememberLine);
@@ -167,38 +173,39 @@ class OrderForm {
       [gettext("Cash to collect"), inputs.collectMinorUnits],
       [gettext("Proof of delivery"), inputs.proof],
     );
+    const times = folded(
+      gettext("Later, or in a time window"),
+      fields([gettext("Day"), inputs.day]),
+      fields([gettext("Pickup from"), inputs.pickupAfter], [gettext("Pickup by"), inputs.pickupBefore]),
+      fields([gettext("Deliver from"), inputs.dropoffAfter], [gettext("Deliver by"), inputs.dropoffBefore]),
+    );
+    const extras = folded(
+      gettext("Reference, cash and proof"),
+      fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
+      this.goods,
+    );
+    return el(
+      "div",
+      { class: "stack entries" },
+      el("div", { class: "who" }, this.client.element, this.kindField),
+      this.pickup.element,
+      this.dropoff.element,
+      el("div", {}, this.addStop),
+      fields([gettext("Contact"), inputs.contactName], [gettext("Phone"), inputs.phone]),
+      field(gettext("Notes for the courier"), inputs.instructions),
+      times,
+      extras,
+    );
+  }
+
+  async open() {
+    const submit = el("button", { class: "primary" }, gettext("Place the order"));
     const form = el(
       "form",
       { class: "order", novalidate: true, onsubmit: attempting(this.error, () => this.#place()) },
-      el(
-        "div",
-        { class: "stack entries" },
-        el("div", { class: "who" }, this.client.element, this.kindField),
-        this.pickup.element,
-        this.dropoff.element,
-        el("div", {}, this.addStop),
-        fields([gettext("Contact"), inputs.contactName], [gettext("Phone"), inputs.phone]),
-        field(gettext("Notes for the courier"), inputs.instructions),
-        folded(
-          gettext("Later, or in a time window"),
-          fields([gettext("Day"), inputs.day]),
-          fields([gettext("Pickup from"), inputs.pickupAfter], [gettext("Pickup by"), inputs.pickupBefore]),
-          fields([gettext("Deliver from"), inputs.dropoffAfter], [gettext("Deliver by"), inputs.dropoffBefore]),
-        ),
-        folded(
-          gettext("Reference, cash and proof"),
-          fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
-          this.goods,
-        ),
-      ),
+      this.#entries(),
       el("div", { class: "where" }, this.canvas, this.hint),
-      el(
-        "div",
-        { class: "last" },
-        this.error,
-        this.price,
-        el("button", { class: "primary" }, gettext("Place the order")),
-      ),
+      el("div", { class: "last" }, this.error, this.price, submit),
     );
     this.#dialog = openDialog(gettext("New order"), form, "wide");
     this.#dialog.addEventListener("close", () => {
@@ -240,13 +247,13 @@ class OrderForm {
   }
 
   #addStop() {
-    const stop = this.#addressField(gettext("Stop")),
-      remove = () => {
-        this.#stops = this.#stops.filter((one) => one !== stop);
-        stop.element.remove();
-        this.dropoff.input.focus();
-        this.#changed();
-      };
+    const stop = this.#addressField(gettext("Stop"));
+    const remove = () => {
+      this.#stops = this.#stops.filter((one) => one !== stop);
+      stop.element.remove();
+      this.dropoff.input.focus();
+      this.#changed();
+    };
     stop.notes = el("input", {
       maxlength: 1000,
       "aria-label": gettext("Notes for this stop"),
@@ -282,9 +289,9 @@ class OrderForm {
   }
 
   async #clicked(position) {
-    const stop = this.#aimed,
-      label = stop.isRough ? stop.place.label : "",
-      place = { position, label };
+    const stop = this.#aimed;
+    const label = stop.isRough ? stop.place.label : "";
+    const place = { position, label };
     stop.set(place, stop.isRough);
     if (stop === this.pickup) this.#pickupIsUsual = false;
     this.#aimed = this.#stops.find((one) => !one.place) ?? stop;
@@ -298,20 +305,14 @@ class OrderForm {
 
   /** Show the places on the map. ``fit``: also move it to them. */
   #draw(fit = true) {
-    const last = this.#stops.length - 1,
-      key = JSON.stringify(this.#stops.map(({ place }) => place?.position));
-    const pins = this.#stops.flatMap(({ place }, index) =>
-      place
-        ? [
-            {
-              id: index,
-              position: place.position,
-              text: "ABCDEFGHIJ"[index],
-              class: index ? (index < last ? "stop" : "dropoff") : "pickup",
-            },
-          ]
-        : [],
-    );
+    const key = JSON.stringify(this.#stops.map(({ place }) => place?.position));
+    const pinOf = ({ position }, index) => ({
+      id: index,
+      position,
+      text: "ABCDEFGHIJ"[index],
+      class: stopClass(index, this.#stops.length),
+    });
+    const pins = this.#stops.flatMap(({ place }, index) => (place ? [pinOf(place, index)] : []));
     if (!this.#map || key === this.drawn) return;
     this.drawn = key;
     this.#map.setPins(pins);
@@ -322,8 +323,8 @@ class OrderForm {
   // --- The price
 
   #changed(fit = true) {
-    const isDelivery = this.kind.value === DELIVERY,
-      usual = this.client.profile?.place;
+    const isDelivery = this.kind.value === DELIVERY;
+    const usual = this.client.profile?.place;
     this.goods.hidden = !isDelivery;
     this.inputs.amount.labels[0].textContent = isDelivery ? gettext("Parcels") : gettext("Persons");
     this.addStop.hidden = this.#stops.length >= MOST_STOPS + 2;
@@ -376,11 +377,14 @@ class OrderForm {
     );
   }
 
-  /** Return the client and the job. ``withTexts``: also what has no effect on the price, and would only fill the log with each quote. */
+  /**
+   * Return the client and the job. ``withTexts``: also what has no effect on the price, and would only fill the log
+   * with each quote.
+   */
   #request(withTexts) {
-    const { inputs } = this,
-      isDelivery = this.kind.value === DELIVERY,
-      at = (input) => (input.value ? timestamp(typedTime(`${inputs.day.value}T${input.value}`)) : undefined);
+    const { inputs } = this;
+    const isDelivery = this.kind.value === DELIVERY;
+    const at = (input) => (input.value ? timestamp(typedTime(`${inputs.day.value}T${input.value}`)) : undefined);
     const spec = {
       kind: this.kind.value,
       pickup: this.pickup.place,
@@ -415,8 +419,8 @@ class OrderForm {
 
   /** Return [control, sentence] for all that the viewer must complete before the server can judge the order. */
   #problems() {
-    const { inputs } = this,
-      isLater = inputs.day.value > localDate(market.time);
+    const { inputs } = this;
+    const isLater = inputs.day.value > localDate(market.time);
     return [
       !this.client.profile && [this.client.input, gettext("Choose a client from the list.")],
       ...this.#stops.map(
@@ -435,11 +439,11 @@ class OrderForm {
   /** Return [control, sentence] for the violations of a failed call. */
   #refused(problem) {
     return violationsOf(problem).map(([path, sentence]) => {
-      const [, first, index] = path.match(/^spec\.(\w+)(?:\[(\d+)\])?/) ?? [],
-        last = path
-          .split(".")
-          .at(-1)
-          .replace(/_(\w)/g, (_, letter) => letter.toUpperCase());
+      const [, first, index] = path.match(/^spec\.(\w+)(?:\[(\d+)\])?/) ?? [];
+      const last = path
+        .split(".")
+        .at(-1)
+        .replace(/_(\w)/g, (_, letter) => letter.toUpperCase());
       const stop = { pickup: this.pickup, dropoff: this.dropoff, stops: this.#stops[Number(index) + 1] }[first];
       return [stop?.input ?? (first === "load" ? this.inputs.amount : this.inputs[last]), sentence];
     });
@@ -479,9 +483,9 @@ class OrderForm {
   }
 
   async #placeAtShownPrice() {
-    const request = this.#request(true),
-      key = JSON.stringify(request),
-      shown = this.#priced;
+    const request = this.#request(true);
+    const key = JSON.stringify(request);
+    const shown = this.#priced;
     if (this.#placing?.key !== key) {
       const { quote } = await ask("JobService/QuoteJob", { requestId: requestId(), ...request });
       this.#showPrice(quote);

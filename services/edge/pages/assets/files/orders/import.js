@@ -6,11 +6,14 @@ import { placeName, shortTime } from "/assets/shared/formats.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
 import { market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 
-const LARGEST_FILE = 512 * 1024,
-  SHOWN_CANDIDATES = 3;
+const LARGEST_FILE = 512 * 1024;
+const SHOWN_CANDIDATES = 3;
 const [NEW, PLACED, ALREADY] = ["NEW", "PLACED", "ALREADY_IMPORTED"].map((name) => `IMPORT_STATUS_${name}`);
 
-/** Open the import. ``clientId``: the client, whom an operator can also choose in it. ``onImported(rows)``: runs with the rows that were placed. */
+/**
+ * Open the import. ``clientId``: the client, whom an operator can also choose in it. ``onImported(rows)``: runs with
+ * the rows that were placed.
+ */
 export async function openImport({ clientId = "", onImported = () => {} } = {}) {
   try {
     new Import(await loadMarket(), clientId, onImported).open();
@@ -160,14 +163,14 @@ class Import {
   /** Send the file page by page, and show the rows. They stay visible if a page fails. */
   async #send(preview, signal) {
     const request = {
-        requestId: requestId(),
-        clientId: this.client.profile.personId,
-        content: this.#content,
-        preview,
-        kind: this.kind.value,
-        choices: [...this.#choices.values()],
-      },
-      rows = [];
+      requestId: requestId(),
+      clientId: this.client.profile.personId,
+      content: this.#content,
+      preview,
+      kind: this.kind.value,
+      choices: [...this.#choices.values()],
+    };
+    const rows = [];
     this.progress.removeAttribute("value");
     this.progress.hidden = false;
     try {
@@ -239,9 +242,9 @@ class Import {
 
   #show(rows) {
     this.#rows = rows;
-    const having = (status) => rows.filter((row) => row.status === status),
-      fresh = having(NEW),
-      failed = rows.filter(({ error }) => error);
+    const having = (status) => rows.filter((row) => row.status === status);
+    const fresh = having(NEW);
+    const failed = rows.filter(({ error }) => error);
     const rough = rows.filter(({ matches = [] }) => matches.some(({ approximate }) => approximate));
     const counts = [
       [fresh, "info", ngettext("{count} new", "{count} new", fresh.length)],
@@ -278,15 +281,15 @@ class Import {
   }
 
   #cells(row) {
-    const { spec = {}, error, fare, number = "" } = row,
-      { dropoff = {} } = spec;
+    const { spec = {}, error, fare, number = "" } = row;
+    const { dropoff = {} } = spec;
     const results = {
       [NEW]: [gettext("new"), "info"],
       [PLACED]: [gettext("placed as #{number}", { number }), "good"],
       [ALREADY]: [gettext("already imported as #{number}", { number })],
     };
-    const from = shortTime(spec.pickupAfter) || gettext("now"),
-      time = error ? "" : spec.dropoffBefore ? `${from} – ${shortTime(spec.dropoffBefore)}` : from;
+    const from = shortTime(spec.pickupAfter) || gettext("now");
+    const time = spec.dropoffBefore ? `${from} – ${shortTime(spec.dropoffBefore)}` : from;
     const where = el(
       "div",
       {},
@@ -299,7 +302,7 @@ class Import {
       String(row.row),
       spec.reference ?? "",
       where,
-      row.status === ALREADY ? "" : time,
+      error || row.status === ALREADY ? "" : time,
       [fare ? moneyOf(fare) : "", "number"],
       badge(...(results[row.status] ?? [gettext("error"), "bad"])),
     ];
@@ -307,15 +310,15 @@ class Import {
 
   /** Create the error of a row, with the places that the viewer can choose instead. */
   #advice(row) {
-    const { heading, reason, message, candidates = [] } = row.error,
-      sentence = sentenceOf(reason, message);
+    const { heading, reason, message, candidates = [] } = row.error;
+    const sentence = sentenceOf(reason, message);
     const search =
       endOf(row) &&
       new AddressField(gettext("Search another address for row {row}", { row: row.row }), () => {
         if (!search.place) return;
         // The place may only be near the address, so the courier also gets the text of the file.
-        const { position, label } = search.place,
-          { address } = row.spec[endOf(row)];
+        const { position, label } = search.place;
+        const { address } = row.spec[endOf(row)];
         this.#choose(row, { position, label: (label ? `${label} (${address})` : address).slice(0, 200) });
       });
     if (search) search.input.placeholder = gettext("A place nearby, or latitude and longitude");

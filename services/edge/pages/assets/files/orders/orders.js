@@ -22,32 +22,31 @@ import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
 
 const states = (names) => names.split(" ").map((name) => `JOB_STATE_${name}`);
-const UNASSIGNED = states("SCHEDULED QUEUED OFFERED"),
-  BEFORE_PICKUP = [...UNASSIGNED, ...states("ASSIGNED AT_PICKUP")];
-const OPEN = [...BEFORE_PICKUP, ...states("PICKED_UP")],
-  ENDED = states("COMPLETED CANCELLED EXPIRED FAILED");
-const PAGE = 50,
-  LARGEST_PAGE = 500;
+const UNASSIGNED = states("SCHEDULED QUEUED OFFERED");
+const BEFORE_PICKUP = [...UNASSIGNED, ...states("ASSIGNED AT_PICKUP")];
+const OPEN = [...BEFORE_PICKUP, ...states("PICKED_UP")];
+const ENDED = states("COMPLETED CANCELLED EXPIRED FAILED");
+const PAGE = 50;
+const LARGEST_PAGE = 500;
 
 const { person_id: clientId } = await startPage(["client"]);
-let jobs = [],
-  endedCount = PAGE,
-  loads = 0,
-  showOpened = () => {};
+let jobs = [];
+let endedCount = PAGE;
+let loads = 0;
+let showOpened = () => {};
 
 // --- The list
 
 async function load() {
-  const number = ++loads,
-    list = (wanted, pageSize) => ask("JobService/ListJobs", { clientId, states: wanted, pageSize });
+  const number = ++loads;
+  const list = (wanted, pageSize) => ask("JobService/ListJobs", { clientId, states: wanted, pageSize });
   try {
     if (!market.currency.code) await loadMarket();
-    const open = await list(OPEN, LARGEST_PAGE),
-      ended = await list(ENDED, endedCount); // in this order, so that a job that ends meanwhile is not lost
+    const open = await list(OPEN, LARGEST_PAGE);
+    const ended = await list(ENDED, endedCount); // in this order, so that a job that ends meanwhile is not lost
     if (number !== loads) return;
-    jobs = [...new Map([...(open.jobs ?? []), ...(ended.jobs ?? [])].map((job) => [job.jobId, job])).values()].filter(
-      ({ placeTime }) => placeTime,
-    ); // an unused quote expires too
+    const byId = new Map([...(open.jobs ?? []), ...(ended.jobs ?? [])].map((job) => [job.jobId, job]));
+    jobs = [...byId.values()].filter(({ placeTime }) => placeTime); // an unused quote expires too
     $("more").hidden = !ended.nextPageToken || endedCount >= LARGEST_PAGE;
     $("problem").textContent = "";
     show();
@@ -57,12 +56,11 @@ async function load() {
 }
 
 const contactOf = ({ spec }) => spec.content?.dropoff ?? spec.content?.pickup ?? {};
-const priceOf = (job) =>
-  job.money
-    ? money(job.money.fareMinorUnits, market.currency)
-    : ENDED.includes(job.state)
-      ? ""
-      : moneyOf(job.fare.total);
+
+function priceOf(job) {
+  if (job.money) return money(job.money.fareMinorUnits, market.currency);
+  return ENDED.includes(job.state) ? "" : moneyOf(job.fare.total);
+}
 
 function timeOf(job) {
   const expected = job.courier?.expectedDropoffTime ?? job.arrival?.medianTime;
@@ -130,10 +128,10 @@ function show() {
 
 function openJob(jobId) {
   let job = jobs.find((one) => one.jobId === jobId);
-  const body = el("div"),
-    error = errorLine(),
-    link = OPEN.includes(job.state) && trackingField(jobId),
-    actions = el("div", { class: "buttons end" });
+  const body = el("div");
+  const error = errorLine();
+  const link = OPEN.includes(job.state) && trackingField(jobId);
+  const actions = el("div", { class: "buttons end" });
   const ready = attempting(error, async () => {
     await ask("JobService/ReportReady", { requestId: requestId(), reporterId: clientId, jobId });
     await load();
@@ -144,8 +142,8 @@ function openJob(jobId) {
   };
   showOpened = () => {
     job = jobs.find((one) => one.jobId === jobId) ?? job;
-    const isWaiting = BEFORE_PICKUP.includes(job.state),
-      isReady = Date.parse(job.readyTime) <= Date.parse(job.readyReportTime);
+    const isWaiting = BEFORE_PICKUP.includes(job.state);
+    const isReady = Date.parse(job.readyTime) <= Date.parse(job.readyReportTime);
     showItems(body, [job], () => jobId, details);
     showItems(
       actions,
@@ -158,36 +156,45 @@ function openJob(jobId) {
   openDialog(gettext("Job #{number}", { number: job.number ?? "–" }), [body, link, error, actions].filter(Boolean));
 }
 
-function details(job) {
-  const { spec } = job,
-    { contactName, phone, instructions } = contactOf(job);
+function stepsOf(job) {
+  const { spec } = job;
   const step = (place, time) =>
     el("li", { class: time ? "done" : null }, placeName(place), " ", el("span", { class: "quiet" }, shortTime(time)));
+  return el(
+    "ol",
+    { class: "steps" },
+    step(spec.pickup, job.pickupTime),
+    ...(spec.stops ?? []).map(({ place }, index) => step(place, job.stops?.[index]?.endTime)),
+    step(spec.dropoff, job.state === "JOB_STATE_COMPLETED" ? job.endTime : ""),
+  );
+}
+
+function factsOf(job) {
+  const { spec } = job;
+  const { contactName, phone, instructions } = contactOf(job);
+  return factList([
+    [gettext("Reference"), spec.reference],
+    [gettext("Contact"), contactName],
+    [gettext("Phone"), phone],
+    [gettext("Courier"), job.courier?.displayName],
+    [gettext("Price"), priceOf(job)],
+    [gettext("Promised by"), shortTime(job.promiseTime)],
+    [gettext("Ready at"), shortTime(job.readyTime)],
+    [gettext("Cash to collect"), spec.collectMinorUnits && money(spec.collectMinorUnits, market.currency)],
+    [gettext("Code for the pickup"), job.pickupCode],
+    [gettext("Code for the recipient"), job.dropoffCode],
+    [gettext("Notes for the courier"), instructions],
+    [gettext("Reason"), job.endReason],
+  ]);
+}
+
+function details(job) {
   return el(
     "div",
     { class: "stack" },
     el("p", { class: "buttons" }, badge(...jobState(job.state)), timeOf(job)),
-    el(
-      "ol",
-      { class: "steps" },
-      step(spec.pickup, job.pickupTime),
-      ...(spec.stops ?? []).map(({ place }, index) => step(place, job.stops?.[index]?.endTime)),
-      step(spec.dropoff, job.state === "JOB_STATE_COMPLETED" ? job.endTime : ""),
-    ),
-    factList([
-      [gettext("Reference"), spec.reference],
-      [gettext("Contact"), contactName],
-      [gettext("Phone"), phone],
-      [gettext("Courier"), job.courier?.displayName],
-      [gettext("Price"), priceOf(job)],
-      [gettext("Promised by"), shortTime(job.promiseTime)],
-      [gettext("Ready at"), shortTime(job.readyTime)],
-      [gettext("Cash to collect"), spec.collectMinorUnits && money(spec.collectMinorUnits, market.currency)],
-      [gettext("Code for the pickup"), job.pickupCode],
-      [gettext("Code for the recipient"), job.dropoffCode],
-      [gettext("Notes for the courier"), instructions],
-      [gettext("Reason"), job.endReason],
-    ]),
+    stepsOf(job),
+    factsOf(job),
     ...(job.proofs ?? []).map(({ sha256 }) => proofImage(job.jobId, sha256)),
   );
 }
@@ -209,9 +216,9 @@ function proofImage(jobId, sha256) {
 }
 
 function confirmCancel({ jobId, number, state, reservation }) {
-  const error = errorLine(),
-    id = requestId(),
-    isFree = UNASSIGNED.includes(state) && !reservation;
+  const error = errorLine();
+  const id = requestId();
+  const isFree = UNASSIGNED.includes(state) && !reservation;
   const cancel = attempting(error, async () => {
     await ask("JobService/CancelJob", { requestId: id, clientId, jobId });
     await load();

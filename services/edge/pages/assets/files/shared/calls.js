@@ -39,21 +39,24 @@ function post(method, type, body, signal) {
   });
 }
 
-/** Call a method, such as JobService/GetJob, with JSON. Throws as readResponse does; the error has no status if no response came. */
+/**
+ * Call a method, such as JobService/GetJob, with JSON. Throws as readResponse does; the error has no status if no
+ * response came.
+ */
 export async function ask(method, request = {}, signal = undefined) {
-  const send = () => post(method, "application/json", JSON.stringify(request), signal),
-    response = await send();
+  const send = () => post(method, "application/json", JSON.stringify(request), signal);
+  const response = await send();
   return readResponse(response.status === 401 && (await checkViewer()) ? await send() : response);
 }
 
 // In the Connect protocol, each message of a stream begins with a byte of flags and four bytes of length.
-const HEAD = 5,
-  LAST = 2;
+const HEAD = 5;
+const LAST = 2;
 
 /** Yield the responses of a method that streams them. Throws as `ask` does, with the error that ends the stream. */
 export async function* stream(method, request, signal) {
-  const text = new TextEncoder().encode(JSON.stringify(request)),
-    head = new DataView(new ArrayBuffer(HEAD));
+  const text = new TextEncoder().encode(JSON.stringify(request));
+  const head = new DataView(new ArrayBuffer(HEAD));
   head.setUint32(1, text.length);
   const response = await post(method, "application/connect+json", new Blob([head, text]), signal);
   if (!response.ok) await readResponse(response);
@@ -96,7 +99,10 @@ export async function loadZones() {
   return JSON.parse(geojson || "{}");
 }
 
-/** Return the JSON of a response. If the call failed, throws an Error with the server's message, `status` (HTTP), `code` and `details` (Connect). */
+/**
+ * Return the JSON of a response. If the call failed, throws an Error with the server's message, `status` (HTTP), `code`
+ * and `details` (Connect).
+ */
 export async function readResponse(response) {
   const text = await response.text();
   let body = {};
@@ -115,7 +121,9 @@ export async function readResponse(response) {
   return body;
 }
 
-/** Return an idempotency key for a call that changes something. A repeated call with the same key changes nothing more. */
+/**
+ * Return an idempotency key for a call that changes something. A repeated call with the same key changes nothing more.
+ */
 export const requestId = () =>
   `page-${[...crypto.getRandomValues(new Uint8Array(12))].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 
@@ -140,9 +148,13 @@ export function showConnection(state, text) {
   }
 }
 
-/** Pass each response of a stream to ``handle``, also after a restart of the server. ``lost()``: runs when they stop coming. */
+/**
+ * Pass each response of a stream to ``handle``, also after a restart of the server. ``lost()``: runs when they stop
+ * coming.
+ */
 export function feed(method, request, handle, lost = () => {}) {
-  let call, timer;
+  let call;
+  let timer;
   const later = (work, delayMs) => {
     clearTimeout(timer);
     timer = setTimeout(work, delayMs);

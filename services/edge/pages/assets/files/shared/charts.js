@@ -5,8 +5,8 @@ import { gettext } from "/assets/shared/language.js";
 const NARROW = 520;
 
 function layout(axis, extra = {}) {
-  const ink = colour("ink"),
-    line = colour("line");
+  const ink = colour("ink");
+  const line = colour("line");
   const axes = { gridcolor: line, zerolinecolor: line, linecolor: line, fixedrange: true };
   return {
     margin: { l: 44, r: 8, t: 8, b: 42 },
@@ -51,7 +51,10 @@ async function loadPlotly() {
   }
 }
 
-/** Draw a chart, or hide it if it is empty: the page has its sentence as text too. A server without the extra `charts` has no Plotly. */
+/**
+ * Draw a chart, or hide it if it is empty: the page has its sentence as text too. A server without the extra `charts`
+ * has no Plotly.
+ */
 function draw(id, traces, shown, sentence) {
   const chart = $(id);
   chart.setAttribute("aria-label", sentence);
@@ -74,8 +77,8 @@ export function buckets(id, axis, series, say, sentence) {
   const first = Math.min(...used.map((one) => one.counts.findIndex((count) => count)), 0);
   const last = Math.max(...used.map((one) => one.counts.findLastIndex((count) => count)), 1);
   const traces = used.map((one) => {
-    const edges = one.edges.map(say),
-      names = [...edges.map((edge) => `≤ ${edge}`), `> ${edges.at(-1)}`];
+    const edges = one.edges.map(say);
+    const names = [...edges.map((edge) => `≤ ${edge}`), `> ${edges.at(-1)}`];
     return {
       type: "bar",
       name: one.name,
@@ -84,8 +87,8 @@ export function buckets(id, axis, series, say, sentence) {
       marker: { color: colour(one.colour) },
     };
   });
-  const shown = layout(axis, { showlegend: used.length > 1 }),
-    labels = traces[0]?.x ?? [];
+  const shown = layout(axis, { showlegend: used.length > 1 });
+  const labels = traces[0]?.x ?? [];
   const every = Math.ceil(labels.length / (innerWidth < NARROW ? 4 : 7));
   const ticks = labels.filter((_, place) => place % every === 0);
   Object.assign(shown.xaxis, { tickvals: ticks, tickangle: 0, showgrid: false });

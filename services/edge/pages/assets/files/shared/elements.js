@@ -169,13 +169,14 @@ document.body.append(el("p", { id: "toast", role: "status" }));
 
 /** Create a field with a text, such as a link, and a button that copies it. */
 export function copyField(label, text, hint = "") {
-  const input = el("input", { readonly: true, value: text, onfocus: () => input.select() }),
-    made = field(label, input, hint);
+  const input = el("input", { readonly: true, value: text, onfocus: () => input.select() });
+  const made = field(label, input, hint);
   const copy = button(
     gettext("Copy"),
     async () => {
       input.select();
-      await (navigator.clipboard?.writeText(text) ?? document.execCommand("copy")); // without HTTPS, there is no clipboard
+      // Without HTTPS, there is no clipboard.
+      await (navigator.clipboard?.writeText(text) ?? document.execCommand("copy"));
       copy.replaceChildren(icon("check"), gettext("Copied"));
     },
     { icon: "copy" },
@@ -193,23 +194,25 @@ export function saveFile(name, type, parts) {
 
 const drawn = new WeakMap();
 
-/** Make a list show ``items``. Only items that have changed are drawn again, and the keyboard focus stays on its item. */
+/**
+ * Make a list show ``items``. Only items that have changed are drawn again, and the keyboard focus stays on its item.
+ */
 export function showItems(list, items, keyOf, draw) {
-  const known = drawn.get(list) ?? new Map(),
-    next = new Map(),
-    focused = document.activeElement,
-    controls = (element) => [element, ...element.querySelectorAll("a, button, input")];
+  const known = drawn.get(list) ?? new Map();
+  const next = new Map();
+  const focused = document.activeElement;
+  const controls = (element) => [element, ...element.querySelectorAll("a, button, input")];
   let refocus = null;
   for (const item of items) {
-    const key = keyOf(item),
-      text = JSON.stringify(item),
-      old = known.get(key),
-      element = old?.text === text ? old.element : draw(item);
+    const key = keyOf(item);
+    const text = JSON.stringify(item);
+    const old = known.get(key);
+    const element = old?.text === text ? old.element : draw(item);
     if (old?.element.contains(focused)) refocus = controls(element)[controls(old.element).indexOf(focused)];
     next.set(key, { text, element });
   }
-  const wanted = [...next.values()].map(({ element }) => element),
-    kept = new Set(wanted);
+  const wanted = [...next.values()].map(({ element }) => element);
+  const kept = new Set(wanted);
   for (const child of [...list.children]) if (!kept.has(child)) child.remove();
   for (const [place, element] of wanted.entries())
     if (list.children[place] !== element) list.insertBefore(element, list.children[place] ?? null);

@@ -15,9 +15,9 @@ const most = (values) => values.reduce((a, b) => Math.max(a, b));
 export function extentOf(rings) {
   const points = rings.flat();
   if (!points.length) return null;
-  const lats = points.map(([, lat]) => lat),
-    plain = points.map(([lng]) => lng),
-    around = plain.map((lng) => (lng < 0 ? lng + 360 : lng));
+  const lats = points.map(([, lat]) => lat);
+  const plain = points.map(([lng]) => lng);
+  const around = plain.map((lng) => (lng < 0 ? lng + 360 : lng));
   const lngs = most(around) - least(around) < most(plain) - least(plain) ? around : plain;
   return [
     [least(lngs), least(lats)],

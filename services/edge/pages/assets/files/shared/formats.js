@@ -24,8 +24,8 @@ export const share = (value) => percent.format(value);
 const DAY_S = 86_400;
 
 export function span(seconds) {
-  const total = Math.round(Math.abs(seconds)),
-    sign = seconds < 0 ? "−" : "";
+  const total = Math.round(Math.abs(seconds));
+  const sign = seconds < 0 ? "−" : "";
   if (Math.abs(seconds) < 10) return `${plain.format(Math.round(seconds * 10) / 10)} s`;
   if (total < 60) return `${sign}${total} s`;
   if (total >= 2 * DAY_S && total % DAY_S === 0)
@@ -72,10 +72,10 @@ export const FAMILY_NAMES = {
 
 // --- times, in the market's time zone
 
-const MINUTE = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" },
-  SECOND = { ...MINUTE, second: "2-digit" };
-const DATE = { year: "numeric", month: "short", day: "numeric" },
-  ZONE = { timeZoneName: "short" };
+const MINUTE = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
+const SECOND = { ...MINUTE, second: "2-digit" };
+const DATE = { year: "numeric", month: "short", day: "numeric" };
+const ZONE = { timeZoneName: "short" };
 // Formatters are kept: a new one for each time takes many times as long.
 let formats = null;
 
@@ -96,8 +96,8 @@ export function useTimeZone(timeZone) {
       parts: format({ year: "numeric", month: "2-digit", day: "2-digit", ...SECOND }, "en"),
     };
   } catch {
-    useTimeZone("UTC");
-  } // the browser is older than the zone
+    useTimeZone("UTC"); // the browser is older than the zone
+  }
 }
 useTimeZone("UTC");
 
@@ -138,10 +138,13 @@ export function localTime(secondsSinceEpoch) {
 /** The day of a time, as the value of an input of the type date. */
 export const localDate = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 10);
 
-/** The seconds since the Unix epoch of a typed time, or NaN. A time that occurs twice is the first; one that the clocks skip is later. */
+/**
+ * The seconds since the Unix epoch of a typed time, or NaN. A time that occurs twice is the first; one that the clocks
+ * skip is later.
+ */
 export function typedTime(text) {
-  const shown = Date.parse(`${text}Z`) / 1000,
-    offsetAt = (at) => Date.parse(`${localTime(at)}Z`) / 1000 - at;
+  const shown = Date.parse(`${text}Z`) / 1000;
+  const offsetAt = (at) => Date.parse(`${localTime(at)}Z`) / 1000 - at;
   if (Number.isNaN(shown)) return shown;
   const candidates = [shown - DAY_S, shown + DAY_S].map((near) => shown - offsetAt(near));
   return candidates.find((at) => at + offsetAt(at) === shown) ?? candidates[0];

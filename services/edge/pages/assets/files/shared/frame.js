@@ -109,8 +109,8 @@ function showViewer(viewer) {
 
 /** Offer the markets if there are several. Return false if the viewer has none, or the address names another. */
 async function offerMarkets(viewer) {
-  const ids = await readIfAllowed("/live/markets"),
-    named = marketInAddress();
+  const ids = await readIfAllowed("/live/markets");
+  const named = marketInAddress();
   if (!ids && viewer.role) {
     showNoAccess(
       gettext(
@@ -145,14 +145,16 @@ async function offerMarkets(viewer) {
   return true;
 }
 
-/** Add the menu, sign the viewer in and choose the market. Resolves to the viewer, or never if the page is not for them.
+/**
+ * Add the menu, sign the viewer in and choose the market. Resolves to the viewer, or never if the page is not for them.
  *
  * ``roles``: those that use the page; calls are made in the first one that the viewer has, which becomes `viewer.role`.
- * ``isOpen()``: resolves to whether the page also works without them. When the viewer changes, the page loads again. */
+ * ``isOpen()``: resolves to whether the page also works without them. When the viewer changes, the page loads again.
+ */
 export async function startPage(roles, isOpen = () => false) {
   addMenu();
-  const viewer = await startSession(),
-    role = roles.find((name) => viewer.roles.includes(name)) ?? "";
+  const viewer = await startSession();
+  const role = roles.find((name) => viewer.roles.includes(name)) ?? "";
   actAs(role);
   const [hasMarket, isAllowed] = await Promise.all([offerMarkets(viewer), role || isOpen()]);
   showViewer(viewer);

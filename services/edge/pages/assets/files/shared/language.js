@@ -7,8 +7,8 @@ async function translations(code) {
   try {
     return new Map(Object.entries(await (await fetch(`/assets/messages.${code}.json`)).json()));
   } catch {
-    return null;
-  } // the page then stays English
+    return null; // the page then stays English
+  }
 }
 
 // Some browsers report tags that Intl refuses, such as en-US@posix.
@@ -39,8 +39,8 @@ export const gettext = (message, values = {}) => filled(messages?.get(message) ?
 export const pgettext = (context, message, values = {}) =>
   filled(messages?.get(`${context}|${message}`) ?? message, values);
 
-const plurals = new Intl.PluralRules(language),
-  counts = new Intl.NumberFormat(locale);
+const plurals = new Intl.PluralRules(language);
+const counts = new Intl.NumberFormat(locale);
 
 /** Translate a message in the singular or the plural. Its placeholder {count} is filled too. */
 export const ngettext = (one, many, count, values = {}) =>
@@ -56,9 +56,9 @@ export const translatedName = (name) => messages?.get(`name|${name}`) ?? name;
 function translatePage() {
   const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
-    const node = texts.currentNode,
-      text = node.data.trim(),
-      translated = messages.get(text.replace(/\s+/g, " "));
+    const node = texts.currentNode;
+    const text = node.data.trim();
+    const translated = messages.get(text.replace(/\s+/g, " "));
     if (translated) node.data = node.data.replace(text, () => translated);
   }
   for (const name of ["aria-label", "placeholder"]) {

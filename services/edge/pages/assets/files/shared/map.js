@@ -21,6 +21,12 @@ export const coordinates = ({ longitude = 0, latitude = 0 }) => [longitude, lati
 /** The positions of the legs of GetJobRoute or GetPlanRoute. */
 export const lineOf = ({ legs = [] }) => legs.flatMap(({ positions }) => positions);
 
+/** Return the class of the pin of a job's stop. ``index``: counts from 0. ``count``: the number of stops. */
+export function stopClass(index, count) {
+  if (index === 0) return "pickup";
+  return index === count - 1 ? "dropoff" : "stop";
+}
+
 export class StreetMap {
   #base;
   #pins = new Map();
@@ -82,13 +88,16 @@ export class StreetMap {
     this.showAll();
   }
 
-  /** Add the layers, or bring them up to date. ``own()``: returns the page's layers, which lie below the line if they are areas. */
+  /**
+   * Add the layers, or bring them up to date. ``own()``: returns the page's layers, which lie below the line if they
+   * are areas.
+   */
   paint(own = this.#own) {
     this.#own = own;
-    const { gl } = this,
-      hasStreets = Boolean(this.#base.tiles),
-      streets = streetLayers(this.#base, colour("ground")),
-      round = { "line-join": "round", "line-cap": "round" };
+    const { gl } = this;
+    const hasStreets = Boolean(this.#base.tiles);
+    const streets = streetLayers(this.#base, colour("ground"));
+    const round = { "line-join": "round", "line-cap": "round" };
     const [areas, points] = [own().filter(({ type }) => type === "fill"), own().filter(({ type }) => type !== "fill")];
     const wanted = [
       {
@@ -164,8 +173,8 @@ export class StreetMap {
 
   /** Return MapLibre's map, in the size that its element has now. */
   resized() {
-    const { gl } = this,
-      { clientWidth, clientHeight } = gl.getContainer();
+    const { gl } = this;
+    const { clientWidth, clientHeight } = gl.getContainer();
     return clientWidth === gl.getCanvas().clientWidth && clientHeight === gl.getCanvas().clientHeight
       ? gl
       : gl.resize();
@@ -176,7 +185,10 @@ export class StreetMap {
     this.setFeatures("line", positions.length > 1 ? [feature("LineString", positions.map(coordinates))] : []);
   }
 
-  /** Show pins: [{id, position, text or icon, class, ...other attributes}]. ``class``: pickup, dropoff, stop or courier, and a tone. */
+  /**
+   * Show pins: [{id, position, text or icon, class, ...other attributes}]. ``class``: pickup, dropoff, stop or courier,
+   * and a tone.
+   */
   setPins(pins) {
     const known = this.#pins;
     this.#pins = new Map(

@@ -30,8 +30,8 @@ export const AMOUNT = {
 
 /** The market's minor units of an amount such as 12.40 or 12,40, as text. An empty text is 0. */
 export function minorUnitsOf(text) {
-  const { digits } = market.currency,
-    [whole, part = ""] = text.trim().split(/[.,]/);
+  const { digits } = market.currency;
+  const [whole, part = ""] = text.trim().split(/[.,]/);
   return String(BigInt((whole || "0") + part.padEnd(digits, "0").slice(0, digits)));
 }
 
@@ -52,10 +52,10 @@ function format({ code, digits }, short) {
 
 /** An amount as text: 1240 in USD is $12.40. ``short``: without decimal places that are all zero. */
 export function money(amount, currency, short = false) {
-  const minor = minorUnits(amount),
-    { digits } = currency;
-  const text = String(minor < 0n ? -minor : minor).padStart(digits + 1, "0"),
-    point = text.length - digits;
+  const minor = minorUnits(amount);
+  const { digits } = currency;
+  const text = String(minor < 0n ? -minor : minor).padStart(digits + 1, "0");
+  const point = text.length - digits;
   // Intl reads decimal text exactly, where a Number would lose the last digits of a large amount.
   return format(currency, short).format(
     `${minor < 0n ? "-" : ""}${text.slice(0, point)}${digits ? `.${text.slice(point)}` : ""}`,

@@ -32,12 +32,14 @@ function showChange({ effectiveTime }, { newSentences, endingSentences, differen
   );
 }
 
-/** Fill the page's sections `change` and `notice`, and keep them current. ``more``: elements for the end of the notice. */
+/**
+ * Fill the page's sections `change` and `notice`, and keep them current. ``more``: elements for the end of the notice.
+ */
 export function followPolicy(...more) {
   let shown = "";
   const load = async () => {
-    const response = await ask("OversightService/GetPolicy"),
-      { policy, shortNotice, announced, announcedChange = {} } = response;
+    const response = await ask("OversightService/GetPolicy");
+    const { policy, shortNotice, announced, announcedChange = {} } = response;
     if (JSON.stringify(response) === shown) return; // keep what the reader has opened or selected
     shown = JSON.stringify(response);
     useTimeZone(policy.timeZone || "UTC");

@@ -10,8 +10,8 @@ const ERRORS = {
 
 /** Create a form with ``fields`` and a button, which saves the document of ``request()``. */
 export function reportForm(label, request, ...fields) {
-  const error = errorLine(),
-    status = el("span", { class: "quiet", role: "status" });
+  const error = errorLine();
+  const status = el("span", { class: "quiet", role: "status" });
   const download = async () => {
     status.textContent = gettext("Preparing the document. This can take a few minutes.");
     try {

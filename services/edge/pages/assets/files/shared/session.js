@@ -17,7 +17,10 @@ const whySignedOut = (found) =>
     ? gettext("Your session on this device was ended. Sign in again, or ask an operator for a new invitation.")
     : gettext("You are signed out: your token has expired, or you signed out in another tab.");
 
-/** Load the page again, without anything that the previous viewer saw or typed. The sign-in dialog then shows the notice. */
+/**
+ * Load the page again, without anything that the previous viewer saw or typed. The sign-in dialog then shows the
+ * notice.
+ */
 function startAgain(notice) {
   for (const form of document.forms) form.reset(); // some browsers keep typed text when a page loads again
   if (notice) sessionStorage.setItem("notice", notice);
@@ -26,7 +29,9 @@ function startAgain(notice) {
 
 let lastTurn = Promise.resolve();
 
-/** Change the session one step at a time: a refresh token may work only once, and a renewal must not undo a sign-out. */
+/**
+ * Change the session one step at a time: a refresh token may work only once, and a renewal must not undo a sign-out.
+ */
 function inTurn(work) {
   if (navigator.locks) return navigator.locks.request("session", work);
   lastTurn = lastTurn.then(work, work); // without HTTPS, tabs share no locks
@@ -47,8 +52,8 @@ function currentViewer() {
   return inTurn(renewed);
 }
 
-let checking = null,
-  timer;
+let checking = null;
+let timer;
 
 function checkLater() {
   clearTimeout(timer);
@@ -66,8 +71,8 @@ function checkViewer() {
     try {
       found = await currentViewer();
     } catch {
-      return false;
-    } // the next check tries again
+      return false; // the next check tries again
+    }
     if (!isViewer(found)) {
       if (!found.role) viewer = found; // only the first check learns why, so no other may follow
       startAgain(found.role ? "" : whySignedOut(found));
@@ -97,13 +102,13 @@ const signIn = async (token) => readResponse(await fetch("/session", { method: "
 /** Open the dialog that signs somebody in. ``notice``: why it is necessary. */
 export function askToSignIn(notice = "") {
   const token = el("input", {
-      name: "token",
-      autocomplete: "off",
-      spellcheck: "false",
-      required: true,
-      autofocus: true,
-    }),
-    problem = errorLine();
+    name: "token",
+    autocomplete: "off",
+    spellcheck: "false",
+    required: true,
+    autofocus: true,
+  });
+  const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
     if (viewer.sign_in_url) {
       location.assign(
@@ -143,10 +148,12 @@ function secretInAddress() {
   return found && decodeURIComponent(found[1]);
 }
 
-/** Return the viewer, and keep the session alive. A token or a one-time code after # in the address signs in at once. */
+/**
+ * Return the viewer, and keep the session alive. A token or a one-time code after # in the address signs in at once.
+ */
 export async function startSession() {
-  let notice = sessionStorage.getItem("notice") ?? "",
-    found = null;
+  let notice = sessionStorage.getItem("notice") ?? "";
+  let found = null;
   const secret = secretInAddress();
   sessionStorage.removeItem("notice");
   addEventListener("hashchange", () => {

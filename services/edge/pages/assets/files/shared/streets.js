@@ -121,14 +121,14 @@ export const streetLayers = (base, theme) =>
     ...layer,
   }));
 
-const SCALE = 2,
-  SIZE = 12,
-  HALO = 3;
+const SCALE = 2;
+const SIZE = 12;
+const HALO = 3;
 
 function labelImage(text) {
-  const canvas = document.createElement("canvas"),
-    pen = canvas.getContext("2d", { willReadFrequently: true }),
-    font = `500 ${SIZE}px ${getComputedStyle(document.body).fontFamily}`;
+  const canvas = document.createElement("canvas");
+  const pen = canvas.getContext("2d", { willReadFrequently: true });
+  const font = `500 ${SIZE}px ${getComputedStyle(document.body).fontFamily}`;
   pen.font = font;
   Object.assign(canvas, {
     width: Math.ceil((pen.measureText(text).width + 2 * HALO) * SCALE),

@@ -7,8 +7,8 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 import { StreetMap } from "/assets/shared/map.js";
 import { market } from "/assets/shared/money.js";
 
-const EVERY_MS = 5000,
-  PATIENCE_MS = 15_000;
+const EVERY_MS = 5000;
+const PATIENCE_MS = 15_000;
 // From this error of a position on, the page calls it approximate.
 const COARSE_M = 100;
 // A job that has expired or failed can still be revived by an operator.
@@ -61,8 +61,8 @@ async function track(rating = {}) {
 }
 
 function showTimes(job) {
-  const leftS = epoch(job.expectedTime) - market.time,
-    [early, late] = [job.earlyTime, job.lateTime].map(shortTime);
+  const leftS = epoch(job.expectedTime) - market.time;
+  const [early, late] = [job.earlyTime, job.lateTime].map(shortTime);
   const left =
     leftS < 60 ? gettext("Arrives any moment") : gettext("Arrives in about {duration}", { duration: minutes(leftS) });
   write("eta", shortTime(job.expectedTime ?? (stateOf(job) === "COMPLETED" ? job.endTime : "")));
@@ -93,8 +93,8 @@ function courierFact({ displayName, vehicleType, position, accuracyMetres, stops
   );
 }
 
-let map = null,
-  isMovedByViewer = false;
+let map = null;
+let isMovedByViewer = false;
 
 async function showMap({ dropoff, courier }) {
   $("streets").hidden = !dropoff;
@@ -123,9 +123,9 @@ async function showMap({ dropoff, courier }) {
 }
 
 function show(job) {
-  const state = stateOf(job),
-    words = WORDS[job.kind],
-    reached = REACHED[state] ?? 0;
+  const state = stateOf(job);
+  const words = WORDS[job.kind];
+  const reached = REACHED[state] ?? 0;
   useTimeZone(job.timeZone || "UTC");
   market.time = epoch(job.time);
   $("sender").replaceChildren(job.clientName || gettext("Your order"), " ", el("span", {}, `#${job.number}`));
@@ -140,20 +140,18 @@ function show(job) {
   $("code").hidden = !job.dropoffCode;
   $("code").lastElementChild.textContent = job.dropoffCode?.replace(/^.../, "$& ") ?? "";
   $("rating").hidden = !job.canRate;
-  $("facts").replaceChildren(
-    ...[
-      job.courier && courierFact(job.courier),
-      job.dropoff?.label && fact("pin", job.dropoff.label, gettext("Destination")),
-      !reached && fact("alert", gettext("Please contact the sender of this link.")),
-    ].filter(Boolean),
-  );
+  const facts = [];
+  if (job.courier) facts.push(courierFact(job.courier));
+  if (job.dropoff?.label) facts.push(fact("pin", job.dropoff.label, gettext("Destination")));
+  if (!reached) facts.push(fact("alert", gettext("Please contact the sender of this link.")));
+  $("facts").replaceChildren(...facts);
   $("main").hidden = false;
   showMap(job);
 }
 
 function prepareRating() {
-  const comment = el("textarea", { rows: 2, maxlength: 1000 }),
-    error = errorLine();
+  const comment = el("textarea", { rows: 2, maxlength: 1000 });
+  const error = errorLine();
   $("stars").append(
     ...[1, 2, 3, 4, 5].map((count) =>
       el(

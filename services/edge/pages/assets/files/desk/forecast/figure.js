@@ -2,27 +2,30 @@
 
 // The heat map has a row for this many of the largest areas.
 const MAX_ROWS = 15;
-const JOBS_COLOUR = "#1f77b4",
-  COURIERS_COLOUR = "#d95f02";
+const JOBS_COLOUR = "#1f77b4";
+const COURIERS_COLOUR = "#d95f02";
 const HEAT = [
-    [0, "rgba(31,119,180,0.05)"],
-    [1, JOBS_COLOUR],
-  ],
-  GRID = "rgba(128,128,128,0.35)";
+  [0, "rgba(31,119,180,0.05)"],
+  [1, JOBS_COLOUR],
+];
+const GRID = "rgba(128,128,128,0.35)";
 
 // Plotly reads tags in a label.
 const plain = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 
-/** Plotly's data and layout for a GetForecastResponse: jobs and couriers of the area ``shown`` by hour, and a heat map of the areas.
+/**
+ * Plotly's data and layout for a GetForecastResponse: jobs and couriers of the area ``shown`` by hour, and a heat map
+ * of the areas.
  *
- * ``gettext`` and ``locale``: as in language.js. */
+ * ``gettext`` and ``locale``: as in language.js.
+ */
 export function forecastFigure(week, shown, timeZone, gettext = (text) => text, locale = "en-GB") {
-  const starts = week.startTimes.map(Date.parse),
-    areas = (week.areas ?? []).slice(0, MAX_ROWS);
+  const starts = week.startTimes.map(Date.parse);
+  const areas = (week.areas ?? []).slice(0, MAX_ROWS);
   const texts = (options) =>
     starts.map(new Intl.DateTimeFormat(locale, { ...options, hourCycle: "h23", timeZone }).format);
-  const labels = texts({ weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" }),
-    days = texts({ weekday: "short", day: "numeric" });
+  const labels = texts({ weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" });
+  const days = texts({ weekday: "short", day: "numeric" });
   // Hours are numbered, because a local time occurs twice when the clocks go back.
   const firstHours = [...days.keys()].filter((hour) => hour && days[hour] !== days[hour - 1]);
   const bars = (y, yaxis, color) => ({

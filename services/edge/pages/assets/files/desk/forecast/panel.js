@@ -6,14 +6,14 @@ import { $, onThemeChange } from "/assets/shared/elements.js";
 import { number, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext, locale } from "/assets/shared/language.js";
 
-const RELOAD_MS = 60_000,
-  WEEK_S = 7 * 86_400;
+const RELOAD_MS = 60_000;
+const WEEK_S = 7 * 86_400;
 // When to load the forecast again, by performance.now().
 let againMs = 0;
 
 function summary({ market: whole, startTimes, serviceLevelPercent: percent, maxWait, history: known }) {
-  const jobs = Math.round(whole.jobs.reduce((a, b) => a + b, 0)),
-    most = Math.max(...whole.couriers);
+  const jobs = Math.round(whole.jobs.reduce((a, b) => a + b, 0));
+  const most = Math.max(...whole.couriers);
   const values = {
     jobs: number(jobs),
     couriers: number(most),
@@ -34,8 +34,8 @@ function summary({ market: whole, startTimes, serviceLevelPercent: percent, maxW
 export async function showForecast({ time_zone: timeZone }) {
   if (performance.now() < againMs) return;
   againMs = performance.now() + RELOAD_MS;
-  let week = {},
-    text = gettext("The market has had no recent jobs, so it expects none.");
+  let week = {};
+  let text = gettext("The market has had no recent jobs, so it expects none.");
   try {
     week = await ask("OversightService/GetForecast");
   } catch (problem) {

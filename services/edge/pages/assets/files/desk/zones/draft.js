@@ -30,10 +30,10 @@ export class ZoneDraft {
 
   /** Add a square in the middle of the view, whose corners people then move. */
   add({ west, south, east, north }) {
-    const lng = (west + east) / 2,
-      lat = (south + north) / 2,
-      dx = ((east - west) * SIDE) / 2,
-      dy = ((north - south) * SIDE) / 2;
+    const lng = (west + east) / 2;
+    const lat = (south + north) / 2;
+    const dx = ((east - west) * SIDE) / 2;
+    const dy = ((north - south) * SIDE) / 2;
     const ring = [
       [lng - dx, lat - dy],
       [lng + dx, lat - dy],

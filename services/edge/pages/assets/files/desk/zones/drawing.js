@@ -3,8 +3,8 @@ import { precise } from "/assets/desk/zones/draft.js";
 import { colour } from "/assets/shared/elements.js";
 import { collection } from "/assets/shared/map.js";
 
-const AREAS = "draft-areas",
-  CORNERS = "draft-corners";
+const AREAS = "draft-areas";
+const CORNERS = "draft-corners";
 const middle = ([x, y], [u, v]) => [(x + u) / 2, (y + v) / 2];
 
 /** Corners, and between them the points from which new corners come. */
@@ -35,8 +35,8 @@ export class ZoneDrawing {
     this.#draft = draft;
     this.#changed = changed;
     for (const name of [AREAS, CORNERS]) gl.addSource(name, { type: "geojson", data: collection() });
-    const isNew = ["get", "isNew"],
-      focus = colour("focus");
+    const isNew = ["get", "isNew"];
+    const focus = colour("focus");
     gl.addLayer({ id: AREAS, type: "fill", source: AREAS, paint: { "fill-color": focus } });
     gl.addLayer({ id: `${AREAS}-lines`, type: "line", source: AREAS, paint: { "line-color": focus } });
     gl.addLayer({
@@ -86,8 +86,8 @@ export class ZoneDrawing {
 
   #hold(event, moves, ends) {
     event.preventDefault(); // the map stays where it is
-    const { ring, corner, isNew } = event.features[0].properties,
-      gl = this.#gl;
+    const { ring, corner, isNew } = event.features[0].properties;
+    const gl = this.#gl;
     if (isNew) this.#draft.insert(ring, corner, precise(event.lngLat.toArray()));
     const move = ({ lngLat }) => {
       this.#draft.move(ring, corner, precise(lngLat.toArray()));

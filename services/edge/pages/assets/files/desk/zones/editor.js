@@ -11,8 +11,8 @@ import { viewerId } from "/assets/shared/session.js";
 
 const FIELDS = ["name", "rule", "class", "multiplier", "vehicles"];
 const draft = new ZoneDraft();
-let drawing = null,
-  previous = "0";
+let drawing = null;
+let previous = "0";
 
 const say = (text, problem = false) => {
   $("zones-error").textContent = problem ? text : "";
@@ -21,8 +21,8 @@ const say = (text, problem = false) => {
 
 /** Show the draft in the fields and on the map. */
 function show() {
-  const { features, selected, current, rings } = draft,
-    properties = current?.properties ?? {};
+  const { features, selected, current, rings } = draft;
+  const properties = current?.properties ?? {};
   $("zone").replaceChildren(
     ...features.map((feature, index) => el("option", { value: index }, feature.properties?.name ?? `feature ${index}`)),
   );
@@ -45,8 +45,8 @@ function show() {
 
 function readFields() {
   const value = (field) => $(`zone-${field}`).value.trim();
-  const rule = value("rule"),
-    multiplier = rule === "surge_override" ? Number(value("multiplier") || 1) : "";
+  const rule = value("rule");
+  const multiplier = rule === "surge_override" ? Number(value("multiplier") || 1) : "";
   const vehicles = rule === "no_entry" && value("vehicles") ? value("vehicles").split(/[\s,]+/) : "";
   draft.describe({ name: value("name"), rule, class: value("class"), multiplier, vehicles });
   show();
@@ -79,19 +79,19 @@ function readCorners() {
   }
 }
 
+function versionText(loaded, inForce) {
+  if (inForce === "0") return gettext("No zones have been published on this market yet.");
+  const current = gettext("Version {number} is in force.", { number: inForce });
+  if (loaded === inForce) return current;
+  return [gettext("You are editing version {number}.", { number: loaded }), current].join(" ");
+}
+
 async function load(version) {
   let found = await ask("OversightService/GetZones", { version });
   const inForce = version === "0" ? (found.version ?? "0") : draft.version;
   // Only a request that names a version returns the one before it.
   if (version === "0" && inForce !== "0") found = await ask("OversightService/GetZones", { version: inForce });
-  const loaded = version === "0" ? inForce : version,
-    current = gettext("Version {number} is in force.", { number: inForce });
-  $("zones-version").textContent =
-    inForce === "0"
-      ? gettext("No zones have been published on this market yet.")
-      : loaded === inForce
-        ? current
-        : [gettext("You are editing version {number}.", { number: loaded }), current].join(" ");
+  $("zones-version").textContent = versionText(version === "0" ? inForce : version, inForce);
   previous = found.previousVersion ?? "0";
   draft.load(found.geojson ?? "", inForce);
   $("zones-previous").disabled = previous === "0";
