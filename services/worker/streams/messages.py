@@ -57,7 +57,8 @@ def _offer(body: events_pb.OfferMade) -> CourierMessage:
 
 
 def _offer_closed(body: events_pb.OfferAnswered | events_pb.ReservationAnswered) -> CourierMessage:
-    closed = courier_pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=sentence_of(body))
+    reason = sentence_of(body) if isinstance(body, events_pb.OfferAnswered) else body.reason
+    closed = courier_pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=reason)
     return body.courier_id, Message(offer_closed=closed)
 
 
