@@ -16,7 +16,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.job_model.lifecycle import HELD, TERMINAL
+from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.policy import load
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -40,6 +40,7 @@ from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
 from tests.dispatcher.market.engine.model_rush import BY_OPERATOR, CHANCE, CONSTRAINTS, WEST, RushRules
 from tests.dispatcher.market.engine.model_series import SeriesRules
 from tests.support.kit import Bench, call_by, intervention, place_at, spec, stop
+from tests.support.market.agreement import check_records_agree
 from tests.support.river import RiverCity
 from tests.support.translations import check_postings_translated
 from tests.support.zones import collection
@@ -363,21 +364,13 @@ class MarketModel(RushRules, SeriesRules):
     @invariant()
     def jobs_and_couriers_agree(self):
         market = self.bench.market
-        jobs, couriers = queries.jobs(market), queries.couriers(market)
-        for courier_id, courier in couriers.items():
-            for job_id in courier.job_ids:
-                assert jobs[job_id].courier_id == courier_id
-                assert jobs[job_id].state in HELD
+        check_records_agree(market)
+        for courier_id, courier in queries.couriers(market).items():
             if courier.offer_id and courier.state == courier_pb.COURIER_STATE_OFFERED:
                 assert queries.offers(market)[courier.offer_id].courier_id == courier_id
-        assert queries.contradictions(market) == []
-        waiting = set(queries.waiting_jobs(market))
-        for job_id, job in jobs.items():
-            assert (job_id in waiting) == (job.state == job_pb2.JOB_STATE_QUEUED)
+        for job in queries.jobs(market).values():
             if job.state in TERMINAL:
                 assert job.HasField("end_time")
-            if job.state in HELD:
-                assert job_id in couriers[job.courier_id].job_ids
 
     @invariant()
     def the_clocks_of_a_shift_add_up(self):

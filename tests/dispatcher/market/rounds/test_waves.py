@@ -21,6 +21,7 @@ from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.operations_service_pb2 import Assignment
 from matching.solve.round import solve
 from tests.support.kit import HERE, Bench, intervention
+from tests.support.market.agreement import check_records_agree
 from tests.support.market.offers import COURIERS, offered, waves_of
 
 TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
@@ -97,7 +98,7 @@ def test_all_offers_are_withdrawn_when_the_client_cancels() -> None:
     events = bench.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
     assert answers(events) == [(name, courier_pb.OFFER_OUTCOME_WITHDRAWN) for name in ("bo", "cy", "di")]
     assert bench.state() == "CANCELLED"
-    assert queries.contradictions(bench.market) == []
+    check_records_agree(bench.market)
     assert violations(bench.log) == []
 
 
