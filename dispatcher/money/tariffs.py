@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 
 from dispatcher.core.reasons import Value, money_value, nested, reason
 from gig.v1 import policy_pb2 as policy_pb
@@ -42,7 +43,6 @@ def saturated(amount: int) -> int:
 # --- Tariffs
 
 BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
-_BASE_REASON = reason(types_pb.REASON_CODE_BASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,14 +81,16 @@ def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: 
 
     ``stops``: the number of stops between pickup and drop-off.
     """
-    into.total.currency_code = rates.currency
-    total = add_line(into, BASE, rates.base, _BASE_REASON)
+    into.CopyFrom(_blank_price(rates))
+    total, lines = rates.base, into.lines
     if rates.per_km:
-        why = reason(types_pb.REASON_CODE_DISTANCE, Value(metres=metres), money_value(rates.per_km, rates.currency))
-        total += add_line(into, DISTANCE, rounded(rates.per_km * metres, 1000), why)
+        line, amount = lines[1], rounded(rates.per_km * metres, 1000)
+        line.minor_units, line.why.values[0].metres = amount, metres
+        total += amount
     if rates.per_minute:
-        why = reason(types_pb.REASON_CODE_TIME, Value(seconds=seconds), money_value(rates.per_minute, rates.currency))
-        total += add_line(into, TIME, rounded(rates.per_minute * seconds, 60), why)
+        line, amount = lines[-1], rounded(rates.per_minute * seconds, 60)
+        line.minor_units, line.why.values[0].seconds = amount, seconds
+        total += amount
     if stops and rates.per_stop:
         rate = money_value(rates.per_stop, rates.currency)
         why = (
@@ -102,6 +104,20 @@ def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: 
         total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, why)
     into.total.minor_units = total
     return total
+
+
+@lru_cache(maxsize=1024)  # copying these lines takes a fraction of the time of building them
+def _blank_price(rates: Rates) -> types_pb.Price:
+    """Return the lines for base, distance and time that a tariff has, before the length of the trip is known."""
+    blank, currency = types_pb.Price(total=types_pb.Money(currency_code=rates.currency)), rates.currency
+    add_line(blank, BASE, rates.base, reason(types_pb.REASON_CODE_BASE))
+    if rates.per_km:
+        add_line(
+            blank, DISTANCE, 0, reason(types_pb.REASON_CODE_DISTANCE, Value(), money_value(rates.per_km, currency))
+        )
+    if rates.per_minute:
+        add_line(blank, TIME, 0, reason(types_pb.REASON_CODE_TIME, Value(), money_value(rates.per_minute, currency)))
+    return blank
 
 
 def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, why: Reason) -> int:

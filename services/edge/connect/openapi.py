@@ -17,8 +17,7 @@ from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import comments
-from dispatcher.core.validation import violations_of
-from dispatcher.core.validation.rules import choices, message_sentences
+from dispatcher.core.validation.rules import choices, message_sentences, rule_violations
 from dispatcher.core.validation.structure import item_rules, rules_of
 from services.calls.caller import ROLES
 from services.calls.contract import METHODS, path_of
@@ -65,7 +64,7 @@ def _range_in_words(field: FieldDescriptor) -> str:
 @cache
 def _required_fields(message: Descriptor) -> frozenset[str]:
     """Return the fields without which a message is invalid."""
-    return frozenset(path for path, _ in violations_of(GetMessageClass(message)())) & {*message.fields_by_name}
+    return frozenset(path for path, _ in rule_violations(GetMessageClass(message)())) & {*message.fields_by_name}
 
 
 def is_required(group: OneofDescriptor) -> bool:
@@ -125,7 +124,8 @@ class _Schemas:
         schema: Schema = {
             "type": "object",
             **described(comments().get(message.full_name, ""), *message_sentences(message)),
-            "properties": {field.json_name: self._field(field) for field in message.fields},
+            # Only the log holds the fields named "why".
+            "properties": {field.json_name: self._field(field) for field in message.fields if field.name != "why"},
         }
         if required := [field.json_name for field in message.fields if field.name in _required_fields(message)]:
             schema["required"] = required
