@@ -352,7 +352,7 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
     for number, fields in enumerate(interventions(dealings)):
         path, reader = "OperationsService/Intervene", f"{name}-intervenes-{number}"
         request = ParseDict(fields, InterveneRequest(request_id=reader, operator_id=reader, reason="an accident"))
-        first, again = [await received(server, channel, path, "operator", reader, request) for _ in range(2)]
+        first, again = [await received(channel, path, "operator", reader, request) for _ in range(2)]
         assert first, f"{fields['kind']} was refused"
         expected[reader] = (path, first | again)
         repeated.add(reader)
