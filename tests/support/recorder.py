@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -57,6 +58,8 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
     def kept_decide(command: commands.Command, now_us: int) -> list[events_pb.Event]:
         if not deciding[0]:
             kept.given.append(Given("command", now_us, command))
+            live = {name: _keeping(name, getattr(command.live, name), kept) for name in ("seen", "clock_offset_us")}
+            command = replace(command, live=SimpleNamespace(**live))
         return decide(command, now_us)
 
     def kept_settle(round_: Round, assignment: Assignment, now_us: int, *more: Any) -> list[events_pb.Event]:
@@ -142,7 +145,7 @@ def events_offline(kept: Record) -> list[events_pb.Event]:
         match one.kind:
             case "command":
                 try:
-                    apply(market.decide(one.value, one.now_us))
+                    apply(market.decide(replace(one.value, live=positions), one.now_us))
                 except DispatchError:
                     continue
             case "step":
