@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
+import gzip
 import re
 from collections.abc import Iterator
+from functools import cache
 from importlib import resources
+from importlib.util import find_spec
 from pathlib import Path
 
 from aiohttp import web
+from yarl import URL
 
-from services.edge.http.requests import Handler
-from services.edge.pages.assets import installation, packaged, translations
+from services.edge.http.requests import PARAMETER, Handler, market_named
+from services.edge.pages.assets import translations
 
 HERE = Path(str(resources.files(__package__)))
 # Plotly needs inline styles, and MapLibre starts its workers from a blob.
@@ -21,10 +26,6 @@ POLICY = (
 HEADERS = {"Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin"}
 # Maps the path of each page, without the first slash, to its folder in files/.
 PAGES = {"": "desk", "me": "me", "orders": "orders", "track": "tracking", "courier": "courier", "measures": "measures"}
-# The paths of all routes of this module, without the first slash.
-PATHS = frozenset(
-    {*PAGES, "assets", *(f"assets/{name}" for name in packaged.FILES), *translations.PATHS, *installation.PATHS}
-)
 _SCRIPT = re.compile(r'<script type="module" src="/assets/([^"]+)">')
 _IMPORT = re.compile(r'^import [^"]*"/assets/([^"]+)";', re.MULTILINE)
 
@@ -32,9 +33,10 @@ _IMPORT = re.compile(r'^import [^"]*"/assets/([^"]+)";', re.MULTILINE)
 def routes() -> list[web.AbstractRouteDef]:
     return [
         *(web.get(f"/{path}", _page(folder)) for path, folder in PAGES.items()),
-        *packaged.routes(),
+        *(web.get(f"/assets/{name}", _packaged(name)) for name in PACKAGED),
         *translations.routes(),
-        *installation.routes(),
+        web.get(f"/{MANIFEST}", _manifest),
+        web.get(f"/{SERVICE_WORKER}", _service_worker),
         web.static("/assets", HERE / "files"),
     ]
 
@@ -77,3 +79,80 @@ def _imported_by(name: str, files: Path, known: dict[str, None]) -> Iterator[str
             known[module] = None
             yield module
             yield from _imported_by(module, files, known)
+
+
+# --- Scripts and style sheets that Python packages contain
+
+A_DAY = "public, max-age=86400"
+# Maps the name of a file in the URL to its package and its path in that package.
+PACKAGED = {
+    "plotly.min.js": ("plotly", "package_data/plotly.min.js"),
+    "maplibre-gl.js": ("maplibre", "srcjs/maplibre-gl.js"),
+    "maplibre-gl.css": ("maplibre", "srcjs/maplibre-gl.css"),
+}
+CONTENT_TYPES = {".js": "text/javascript", ".css": "text/css"}
+
+
+def _packaged(name: str) -> Handler:
+    content_type = CONTENT_TYPES[Path(name).suffix]
+
+    async def serve(request: web.Request) -> web.StreamResponse:
+        """Serve the file, or an empty response if its package is missing. gzip cuts its size to a third."""
+        path = _path(name)
+        if path is None:
+            return web.Response(content_type=content_type, headers={"Cache-Control": "no-cache"})
+        headers = {"Cache-Control": A_DAY, "Vary": "Accept-Encoding"}
+        if "gzip" in request.headers.get("Accept-Encoding", ""):
+            headers["Content-Encoding"] = "gzip"
+            compressed = await asyncio.to_thread(_compressed, path)
+            return web.Response(body=compressed, content_type=content_type, headers=headers)
+        return web.FileResponse(path, headers=headers)
+
+    return serve
+
+
+@cache
+def _path(name: str) -> Path | None:
+    """Return the path of a file, without importing its package."""
+    package, path = PACKAGED[name]
+    spec = find_spec(package)
+    return None if spec is None or spec.origin is None else Path(spec.origin).parent / path
+
+
+@cache
+def _compressed(path: Path) -> bytes:
+    return gzip.compress(path.read_bytes(), 6)
+
+
+# --- What lets a phone install the courier's page, and open it without a network
+
+# A service worker controls only addresses in or below its own folder, so it is not among the assets.
+MANIFEST, SERVICE_WORKER = "courier.webmanifest", "courier.js"
+_FRESH = {"Cache-Control": "no-cache"}
+
+
+async def _manifest(request: web.Request) -> web.Response:
+    """Return the manifest of an app that opens the request's market. Its scope includes /me and the sign-in."""
+    market_id = market_named(request)
+    manifest = {
+        "name": "gig-dispatch",
+        "start_url": str(URL("/courier").with_query({PARAMETER: market_id} if market_id else None)),
+        "scope": "/",
+        "display": "standalone",
+        "background_color": "#f3f5f7",
+        "icons": [
+            {"src": "/assets/courier/icon.png", "sizes": "512x512", "type": "image/png", "purpose": purpose}
+            for purpose in ("any", "maskable")
+        ],
+    }
+    return web.json_response(manifest, content_type="application/manifest+json", headers=_FRESH)
+
+
+async def _service_worker(_request: web.Request) -> web.FileResponse:
+    return web.FileResponse(HERE / "files" / "courier" / "service_worker.js", headers=_FRESH)
+
+
+# The paths of all routes of this module, without the first slash.
+PATHS = frozenset(
+    {*PAGES, "assets", *(f"assets/{name}" for name in PACKAGED), *translations.PATHS, MANIFEST, SERVICE_WORKER}
+)
