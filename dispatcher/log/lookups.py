@@ -229,17 +229,13 @@ MAX_CLIENTS, MAX_JOBS_OF_CLIENT = 50, 20
 class EndedJobs:
     """Selects jobs that have ended. Empty ids select all jobs.
 
-    ``states``: their final states. ``job_ids``: only these jobs; None for all. ``since``, ``until``: sequences between
-    which their first event lies.
+    ``states``: their final states. ``job_ids``: only these jobs; None for all.
     """
 
     states: Sequence[int]
     client_id: str = ""
     courier_id: str = ""
-    vendor_id: str = ""
     job_ids: Collection[str] | None = None
-    since: int = 0
-    until: int = FROM_THE_END
 
 
 async def ended_jobs(
@@ -249,18 +245,12 @@ async def ended_jobs(
 
     ``before``: only jobs whose first event is before this sequence.
     """
-    people = wanted.client_id, wanted.courier_id, wanted.vendor_id
-    selection = market_id, min(before, wanted.until), wanted.since, list(wanted.states), *people, limit
+    selection = market_id, before, list(wanted.states), wanted.client_id, wanted.courier_id, limit
     if wanted.job_ids is None:
         rows = await pool.fetch(query("ended_jobs"), *selection)
     else:
         rows = await pool.fetch(query("ended_jobs_with_ids"), *selection, list(wanted.job_ids))
     return [(row["entered"], row["body"]) for row in rows]
-
-
-async def first_since(pool: asyncpg.Pool, market_id: str, time_us: int) -> int:
-    """Return the sequence of the first event at or after a time, or the next sequence if there is none."""
-    return int(await pool.fetchval(query("first_since"), market_id, moment(time_us)))
 
 
 async def jobs_with_text(pool: asyncpg.Pool, market_id: str, condition: str, name: str) -> set[str]:

@@ -1,7 +1,6 @@
 -- An empty id selects every job.
 SELECT entered, body FROM job
-WHERE market_id = $1 AND entered < $2 AND entered >= $3 AND state = ANY ($4::smallint[])
-    AND ($5 = '' OR client_id = $5)
-    AND ($6 = '' OR courier_id = $6)
-    AND ($7 = '' OR vendor_id = $7)
-ORDER BY entered DESC LIMIT $8
+WHERE market_id = $1 AND entered < $2 AND state = ANY ($3::smallint[])
+    AND ($4 = '' OR client_id = $4)
+    AND ($5 = '' OR courier_id = $5)
+ORDER BY entered DESC LIMIT $6

@@ -68,6 +68,7 @@ from dispatcher.market.queries.people import (
     new_couriers,
     numbers_by_id,
     online_couriers,
+    online_since_us,
     open_accounts,
     open_advice,
     position_delta,
@@ -78,8 +79,6 @@ from dispatcher.market.queries.people import (
     rating_book,
     reviews,
     score_rules,
-    shifts,
-    silent_couriers,
 )
 from dispatcher.market.queries.policy_and_zones import (
     announced_policy,
@@ -151,6 +150,7 @@ __all__ = [
     "numbers_by_id",
     "offers",
     "online_couriers",
+    "online_since_us",
     "open_accounts",
     "open_advice",
     "pause_of",
@@ -167,8 +167,6 @@ __all__ = [
     "reviews",
     "score_rules",
     "series_of",
-    "shifts",
-    "silent_couriers",
     "stop_code",
     "stuck_jobs",
     "surge",

@@ -132,20 +132,14 @@ def free_couriers(market: Market) -> Ints:
     return market.state.columns.available_numbers()
 
 
-def shifts(market: Market, numbers: Ints) -> tuple[Ints, Ints]:
-    """Return when each courier's last shift began (market time, microseconds), and the vehicle as a bit, shape (n,)."""
-    columns = market.state.columns
-    return columns.online_us[numbers], columns.vehicle[numbers]
+def online_since_us(market: Market, numbers: Ints) -> Ints:
+    """Return when each courier's last shift began: market times in microseconds, shape (n,)."""
+    return market.state.columns.online_us[numbers]
 
 
 def free_since_us(market: Market, numbers: Ints) -> Ints:
     """Return since when each courier is free: market times in microseconds, shape (n,)."""
     return market.state.columns.free_us[numbers]
-
-
-def silent_couriers(market: Market) -> Collection[str]:
-    """Return the ids of couriers whose phone has been silent since a pickup."""
-    return market.state.silent.keys()
 
 
 def is_free(market: Market, courier_id: str) -> bool:

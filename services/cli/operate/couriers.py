@@ -44,26 +44,17 @@ def list_couriers(
     text: finding.Text = "",
     state: States = None,
     zone: finding.Zone = "",
-    vehicle: finding.Vehicle = "",
-    since: finding.Since = None,
-    until: finding.Until = None,
-    late: finding.Late = False,
-    lost_contact: finding.LostContact = False,
     limit: finding.Limit = 50,
     as_json: options.Json = False,
 ) -> None:
-    """List and search couriers: first those online, the newest shift first. Times are those of the shift's start."""
+    """List and search couriers: first those online, the newest shift first."""
     wanted = operations_lists_pb.CourierFilter(
         states=[finding.value_of(courier_pb.CourierState, "--state", name) for name in state or ()],
         zone=zone,
-        vehicle_type=finding.value_of(types_pb.VehicleType, "--vehicle", vehicle),
-        late=late,
-        lost_contact=lost_contact,
         text=text,
     )
     with server.client() as caller:
         time_zone = caller.time_zone()
-        finding.limit_times(wanted, since, until, time_zone)
         couriers = list(islice(caller.find_couriers(wanted), limit))
     if as_json:
         finding.print_json("couriers", couriers)

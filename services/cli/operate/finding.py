@@ -16,7 +16,7 @@ from google.protobuf.message import Message
 from dispatcher.core import money
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.core.times import SECOND, micros
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
@@ -34,21 +34,6 @@ Text = Annotated[
 ]
 Limit = Annotated[int, typer.Option(min=1, max=100_000, help="Largest number of rows.")]
 Zone = Annotated[str, typer.Option(help="Name of a zone.", show_default=False)]
-Since = Annotated[
-    datetime | None,
-    typer.Option(
-        formats=FORMATS, metavar="TIME", help=f"Earliest time, such as 2027-01-05T18:00. {LOCAL}", show_default=False
-    ),
-]
-Until = Annotated[
-    datetime | None,
-    typer.Option(formats=FORMATS, metavar="TIME", help=f"Time before which. {LOCAL}", show_default=False),
-]
-Vehicle = Annotated[str, typer.Option(help="Type of vehicle, such as van.", show_default=False)]
-Late = Annotated[bool, typer.Option("--late", help="Only those later than promised or expected.")]
-LostContact = Annotated[
-    bool, typer.Option("--lost-contact", help="Only where the courier's phone is silent or the position is old.")
-]
 
 
 def value_of(enum: Any, option: str, name: str) -> Any:
@@ -78,15 +63,6 @@ def job_id_of(client: OperatorClient, name: str) -> str:
     if not found:
         fail(f"there is no job with the number {name}: see `gig job list`", FAILED)
     return found[0].job_id
-
-
-def limit_times(
-    wanted: pb.JobFilter | pb.CourierFilter, since: datetime | None, until: datetime | None, time_zone: tzinfo
-) -> None:
-    """Write the times of --since and --until into a filter."""
-    for stamp, time in ((wanted.start_time, since), (wanted.end_time, until)):
-        if time is not None:
-            set_time(stamp, typed_us(time, time_zone))
 
 
 def typed_us(time: datetime, time_zone: tzinfo) -> int:

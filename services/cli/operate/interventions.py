@@ -6,7 +6,6 @@ import json
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
 from decimal import Decimal
 from typing import Annotated, Any
 
@@ -45,7 +44,6 @@ def minor_units(option: str, amount: str, currency: str) -> int:
 
 # The most ids that one call of Intervene takes.
 MAX_IDS = 500
-YEAR_MINUTES = 366 * 24 * 60
 
 Reason = Annotated[str, typer.Option(help="Why. The people concerned can read it.")]
 Preview = Annotated[bool, typer.Option("--preview", help="Change nothing, and show what would happen.")]
@@ -57,9 +55,6 @@ Zone = Annotated[str, typer.Option(help="Jobs with a pickup in this zone.", show
 Text = Annotated[str, typer.Option(help="Jobs with this text in an id or a place.", show_default=False)]
 CourierState = Annotated[list[str] | None, typer.Option(help="Couriers in this state, such as free. Repeatable.")]
 CourierZone = Annotated[str, typer.Option(help="Couriers whose last position is in this zone.", show_default=False)]
-OlderThan = Annotated[
-    float, typer.Option(min=0, max=YEAR_MINUTES, help="Jobs that were placed this many minutes ago or earlier.")
-]
 
 
 # Returns what has happened to an item.
@@ -124,18 +119,15 @@ def _jobs(
     of_courier: OfCourier = "",
     zone: Zone = "",
     text: Text = "",
-    older_than: OlderThan = 0,
     preview: Preview = False,
     as_json: options.Json = False,
 ) -> Batch:
     """Return the batch for jobs by id, or for those that match all given options."""
     states = [finding.value_of(job_pb.JobState, "--state", name) for name in state or ()]
     selection = pb.JobSelection(states=states, courier_id=of_courier, zone=zone, text=text)
-    if older_than:
-        selection.older_than.FromTimedelta(timedelta(minutes=older_than))
     selects = bool(selection.ListFields())
     if bool(job_ids) == selects:
-        fail("name jobs by id, or select them with --state, --of-courier, --zone, --text or --older-than", USAGE)
+        fail("name jobs by id, or select them with --state, --of-courier, --zone or --text", USAGE)
     with server.client(changes=True) as client:
         job_ids = [finding.job_id_of(client, name) for name in job_ids or ()]
     items: dict[str, Any] = {"selection": selection} if selects else {"job_ids": job_ids}
@@ -148,15 +140,14 @@ def _couriers(
     courier_ids: CourierIds = None,
     state: CourierState = None,
     zone: CourierZone = "",
-    lost_contact: finding.LostContact = False,
     preview: Preview = False,
     as_json: options.Json = False,
 ) -> Batch:
     """Return the batch for couriers by id, or for those who match all given options."""
     states = [finding.value_of(courier_pb.CourierState, "--state", name) for name in state or ()]
-    wanted = lists_pb.CourierFilter(states=states, zone=zone, lost_contact=lost_contact)
+    wanted = lists_pb.CourierFilter(states=states, zone=zone)
     if bool(courier_ids) == bool(wanted.ListFields()):
-        fail("name couriers by id, or select them with --state, --zone or --lost-contact", USAGE)
+        fail("name couriers by id, or select them with --state or --zone", USAGE)
     if not courier_ids:
         with server.client(changes=True) as client:
             courier_ids = list(dict.fromkeys(listed.courier.courier_id for listed in client.find_couriers(wanted)))

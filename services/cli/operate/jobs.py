@@ -52,14 +52,9 @@ def list_jobs(
     text: finding.Text = "",
     state: States = None,
     zone: finding.Zone = "",
-    vehicle: finding.Vehicle = "",
     courier: Annotated[str, typer.Option(help="Id of the courier.", show_default=False)] = "",
     client: Annotated[str, typer.Option(help="Id of the client.", show_default=False)] = "",
-    vendor: Annotated[str, typer.Option(help="Id of the vendor.", show_default=False)] = "",
-    since: finding.Since = None,
-    until: finding.Until = None,
-    late: finding.Late = False,
-    lost_contact: finding.LostContact = False,
+    late: Annotated[bool, typer.Option("--late", help="Only jobs that are later than promised.")] = False,
     limit: finding.Limit = 50,
     as_json: options.Json = False,
 ) -> None:
@@ -67,17 +62,13 @@ def list_jobs(
     wanted = operations_lists_pb.JobFilter(
         states=[finding.value_of(job_pb.JobState, "--state", name) for name in state or ()],
         zone=zone,
-        vehicle_type=finding.value_of(types_pb.VehicleType, "--vehicle", vehicle),
         courier_id=courier,
         client_id=client,
-        vendor_id=vendor,
         late=late,
-        lost_contact=lost_contact,
         text=text,
     )
     with server.client() as caller:
         time_zone = caller.time_zone()
-        finding.limit_times(wanted, since, until, time_zone)
         jobs = list(islice(caller.find_jobs(wanted), limit))
         now_us = micros(caller.market().time)
     if as_json:

@@ -13,7 +13,6 @@ from dispatcher.core.times import micros
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
 from dispatcher.market.job_model.stops import NEVER
-from dispatcher.market.state.rounds import vehicle_mask
 from geo.units import Ints, to_e7
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.memory import Memory
@@ -33,17 +32,13 @@ class Column(IntEnum):
     END_US = 5
     LATITUDE_E7 = 6
     LONGITUDE_E7 = 7
-    # The types of vehicles that the client asked for, as bits.
-    VEHICLES = 8
-    CLIENT = 9
-    COURIER = 10
-    VENDOR = 11
+    CLIENT = 8
+    COURIER = 9
 
 
 def row_of(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
     """Return the row of a job. A quote that was never accepted has NEVER as the time of its placement."""
-    spec = job.spec
-    pickup = spec.pickup.position
+    pickup = job.spec.pickup.position
     return (
         job.state,
         due_us,
@@ -53,10 +48,8 @@ def row_of(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
         micros(job.end_time) if job.HasField("end_time") else NEVER,
         to_e7(pickup.latitude),
         to_e7(pickup.longitude),
-        vehicle_mask(spec.vehicle_types),
         hash(job.client_id),
         hash(job.courier_id),
-        hash(spec.vendor_id),
     )
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, MarketUnavailable, NotFound, WrongState
-from dispatcher.core.times import micros, span
+from dispatcher.core.times import micros
 from dispatcher.explain.effects import effects
 from dispatcher.explain.narrator import Narrator
 from dispatcher.market import Market, queries
@@ -39,7 +39,7 @@ def selected_jobs(market: Market, selection: pb.JobSelection) -> list[str]:
     zones = queries.zones(market)
     if selection.zone and all(zone.name != selection.zone for zone in zones.zones):
         raise NotFound("zone", selection.zone)
-    jobs = [job for job in _of_courier(market, selection.courier_id) if _matches(job, selection, zones, market.time_us)]
+    jobs = [job for job in _of_courier(market, selection.courier_id) if _matches(job, selection, zones)]
     return [job.job_id for job in sorted(jobs, key=lambda job: (micros(job.place_time), job.job_id))]
 
 
@@ -53,11 +53,9 @@ def _of_courier(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
     return (job for job in jobs if job.courier_id == courier_id or job.job_id in offered)
 
 
-def _matches(job: job_pb.Job, selection: pb.JobSelection, zones: ZoneSet, now_us: int) -> bool:
+def _matches(job: job_pb.Job, selection: pb.JobSelection, zones: ZoneSet) -> bool:
     """Return whether a job matches. The cheap checks come first."""
     if job.state in _NOT_IN_PROGRESS or (selection.states and job.state not in selection.states):
-        return False
-    if selection.HasField("older_than") and now_us - micros(job.place_time) < span(selection.older_than):
         return False
     return _has_text(job, selection.text.casefold()) and (not selection.zone or _begins_in(job, selection.zone, zones))
 

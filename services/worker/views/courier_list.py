@@ -7,7 +7,6 @@ from collections.abc import Collection, Mapping
 
 import numpy as np
 
-from dispatcher.core.times import micros
 from dispatcher.explain.timeline.subjects import plain, search_condition
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
@@ -17,7 +16,7 @@ from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import people_service_pb2 as people_pb
 from services.worker.host.served_market import ServedMarket
 from services.worker.streams.sessions import Sessions
-from services.worker.views.job_list import check_zone, couriers_without_contact, places_with
+from services.worker.views.job_list import check_zone, places_with
 from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
 
 # --- Filter
@@ -30,40 +29,22 @@ class CourierFilter:
     """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
 
     def __init__(self, served: ServedMarket, wanted: pb.CourierFilter) -> None:
-        self._served, self._wanted, self._now_us = served, wanted, served.clock.now()
+        self._served, self._wanted = served, wanted
         check_zone(queries.zones(served.market), wanted.zone)
         self.states = frozenset(wanted.states) or (EVERYBODY if wanted.text.strip() else EVERYBODY - {OFFLINE})
 
     @property
     def includes_new_couriers(self) -> bool:
-        """Whether couriers who were never online meet the conditions. They have no shift, vehicle or position."""
-        conditions = {field.name for field, _ in self._wanted.ListFields()}
-        return OFFLINE in self.states and conditions <= {"states", "text"}
+        """Whether couriers who were never online meet the conditions. They have no position."""
+        return OFFLINE in self.states and not self._wanted.zone
 
     def select(self, numbers: Ints) -> Ints:
-        """Return the numbers of the couriers who meet the conditions on shift, vehicle, contact and zone."""
+        """Return the numbers of the couriers who are in the wanted zone."""
         wanted, market = self._wanted, self._served.market
-        if wanted.lost_contact:
-            numbers = np.intersect1d(numbers, couriers_without_contact(self._served))
-        began_us, vehicle = queries.shifts(market, numbers)
-        mask = np.ones(numbers.size, bool)
-        if wanted.vehicle_type:
-            mask &= vehicle == 1 << wanted.vehicle_type
-        if wanted.HasField("start_time"):
-            mask &= began_us >= micros(wanted.start_time)
-        if wanted.HasField("end_time"):
-            mask &= began_us < micros(wanted.end_time)
-        numbers = numbers[mask]
         if wanted.zone and numbers.size:
             latitudes, longitudes = map(from_e7_array, self._served.positions.index.positions_e7(numbers))
             numbers = numbers[queries.zones(market).inside(wanted.zone, latitudes, longitudes)]
         return numbers
-
-    def meets(self, courier: courier_pb.Courier) -> bool:
-        """Return whether a courier meets the conditions on state and lateness."""
-        if courier.state not in self.states:
-            return False
-        return not self._wanted.late or (bool(courier.plan) and micros(courier.plan[0].expected_time) < self._now_us)
 
 
 def profiles_with(market: Market, text: str) -> list[people_pb.Profile]:
@@ -139,7 +120,7 @@ async def _add(
     """Add the couriers of a section who come after a place, and the token of the next page if there are more."""
     numbers = wanted.select(numbers)
     # The number of a courier never changes. For those online, the newest shift comes first.
-    key = -queries.shifts(served.market, numbers)[0] if section == ONLINE else np.zeros_like(numbers)
+    key = -queries.online_since_us(served.market, numbers) if section == ONLINE else np.zeros_like(numbers)
     if after:
         is_later = (key > after[0]) | ((key == after[0]) & (numbers > after[1]))
         key, numbers = key[is_later], numbers[is_later]
@@ -147,7 +128,7 @@ async def _add(
     for count, row in enumerate(np.lexsort((numbers, key)).tolist(), start=1):
         number = int(numbers[row])
         courier = queries.find_courier(served.market, queries.courier_id(served.market, number))
-        if courier is not None and wanted.meets(courier):
+        if courier is not None and courier.state in wanted.states:
             if len(response.couriers) == size:
                 response.next_page_token = token_of(section, *last)
                 return

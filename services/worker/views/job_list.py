@@ -6,11 +6,9 @@ import asyncio
 import re
 from collections.abc import Collection, Iterable
 
-import asyncpg
 import numpy as np
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.times import SECOND, micros
 from dispatcher.explain.timeline.subjects import search_condition
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
@@ -26,13 +24,6 @@ from services.worker.host.served_market import ServedMarket
 from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
 
 # --- Filter
-
-
-def couriers_without_contact(served: ServedMarket) -> Ints:
-    """Return the numbers of couriers whose phone is silent after a pickup or whose position is too old for matching."""
-    market = served.market
-    stale = served.positions.stale(queries.online_couriers(market), served.clock.now())
-    return np.union1d(stale, queries.courier_numbers(market, queries.silent_couriers(market)))
 
 
 ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED, job_pb.JOB_STATE_QUOTED}
@@ -52,35 +43,17 @@ class JobFilter:
         check_zone(self._zones, wanted.zone)
         self.states = frozenset(wanted.states) or ALL_STATES
         self._now_us = served.clock.now()
-        lost = queries.courier_ids(served.market, couriers_without_contact(served)) if wanted.lost_contact else []
-        self._without_contact = np.array([hash(courier_id) for courier_id in lost], np.int64)
-
-    @property
-    def ended_states(self) -> list[int]:
-        """Return the wanted final states. Ended jobs have no courier whose phone could be silent."""
-        return [] if self._wanted.lost_contact else sorted(self.states & TERMINAL)
+        self.ended_states = sorted(self.states & TERMINAL)
 
     def select(self, rows: Ints) -> Ints:
         """Return the numbers of the rows that meet all conditions, ascending. ``rows``: made by ``row_of``."""
         wanted, columns = self._wanted, rows.T
         mask = np.isin(columns[Column.STATE], list(self.states)) & (columns[Column.PLACED_US] < NEVER)
-        for column, person_id in (
-            (Column.CLIENT, wanted.client_id),
-            (Column.COURIER, wanted.courier_id),
-            (Column.VENDOR, wanted.vendor_id),
-        ):
+        for column, person_id in ((Column.CLIENT, wanted.client_id), (Column.COURIER, wanted.courier_id)):
             if person_id:
                 mask &= columns[column] == hash(person_id)
-        if wanted.vehicle_type:
-            mask &= (columns[Column.VEHICLES] & (1 << wanted.vehicle_type)) != 0
-        if wanted.HasField("start_time"):
-            mask &= columns[Column.PLACED_US] >= micros(wanted.start_time)
-        if wanted.HasField("end_time"):
-            mask &= columns[Column.PLACED_US] < micros(wanted.end_time)
         if wanted.late:
             mask &= columns[Column.PROMISE_US] < np.minimum(columns[Column.END_US], self._now_us)
-        if wanted.lost_contact:
-            mask &= np.isin(columns[Column.COURIER], self._without_contact)
         numbers: Ints = np.flatnonzero(mask)
         if wanted.zone and numbers.size:
             latitudes, longitudes = (columns[name][numbers] for name in (Column.LATITUDE_E7, Column.LONGITUDE_E7))
@@ -94,8 +67,6 @@ class JobFilter:
 DECODED_AT_ONCE = 50
 # The largest number of rows that one call checks. The next page continues from there.
 MAX_CHECKED = 2_000
-# The longest time between a quote and the placement of its job.
-OLDEST_QUOTE_US = 86_400 * SECOND
 
 
 async def ended_jobs(
@@ -110,7 +81,7 @@ async def ended_jobs(
         return [], None
     wanted = JobFilter(served, conditions)
     pool, jobs, checked = await served.current_tables(), list[job_pb.Job](), 0
-    selection = await _selection(pool, served.market_id, conditions, wanted, found)
+    selection = lookups.EndedJobs(wanted.ended_states, conditions.client_id, conditions.courier_id, found)
     while checked < MAX_CHECKED:
         limit = min(2 * size, MAX_CHECKED - checked)
         rows = await lookups.ended_jobs(pool, served.market_id, selection, before, limit)
@@ -126,20 +97,6 @@ async def ended_jobs(
             return jobs, None
         before, checked = rows[-1][0], checked + limit
     return jobs, before
-
-
-async def _selection(
-    pool: asyncpg.Pool, market_id: str, conditions: pb.JobFilter, wanted: JobFilter, found: Collection[str] | None
-) -> lookups.EndedJobs:
-    """Return the conditions that the database checks. ``wanted`` checks the others."""
-    since, until = 0, FROM_THE_END
-    if conditions.HasField("start_time"):
-        since_us = max(micros(conditions.start_time) - OLDEST_QUOTE_US, 0)
-        since = await lookups.first_since(pool, market_id, since_us)
-    if conditions.HasField("end_time"):
-        until = await lookups.first_since(pool, market_id, micros(conditions.end_time))
-    people = conditions.client_id, conditions.courier_id, conditions.vendor_id
-    return lookups.EndedJobs(wanted.ended_states, *people, found, since, until)
 
 
 # --- Pages

@@ -51,7 +51,7 @@ def test_an_unknown_field_of_a_policy_is_refused() -> None:
     ("method", "content", "refused"),
     [
         ("OperationsService/Intervene", {"preveiw": True}, ["preveiw"]),
-        ("OperationsService/Intervene", {"selection": {"olderThen": "60s"}}, ["selection.olderThen"]),
+        ("OperationsService/Intervene", {"selection": {"curierId": "bo"}}, ["selection.curierId"]),
         ("OperationsService/Intervene", {"preview": True, "previewRows": 5}, []),
         ("OperationsService/Intervene", {"minorUnits": 100}, ["minorUnits"]),
         ("OperationsService/SettleAccount", {"minor_unit": 100}, ["minor_unit"]),

@@ -206,7 +206,6 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
         (["job", "refund", "x", "--amount", ""], "is not an amount in USD"),
         (["job", "refund", "x", "--amount", "nan"], "is not an amount in USD"),
         (["job", "refund", "x", "--amount", "1e30"], "--amount: must be at most $10,000,000.00"),
-        (["job", "retry", "--older-than", "inf"], "--older-than"),
         (["courier", "notice", "x", "--text", "\udcff"], "is not valid UTF-8"),
         (["job", "hand-over", "x", "--courier", "bo", "--agreed", "yes", "--place", "99,0"], ": --place: must"),
         (["job", "assign", "x", "--courier", "b o", "--accept", "A"], "; --accept: must"),

@@ -98,20 +98,14 @@ async def test_no_job_is_skipped_if_others_change_between_two_pages(desk) -> Non
 
 
 async def test_each_condition_selects_its_jobs(desk) -> None:
-    began = timestamp(desk.market.clock.now())
     await _place(desk, "near")
-    await _place(desk, "van", vehicle_types=["VEHICLE_TYPE_VAN"])
+    await _place(desk, "van")
     desk.market.clock.wait(60)
-    later = timestamp(desk.market.clock.now())
-    await _place(desk, "far", at=(40.75, -73.75), vendor_id="shop")
+    await _place(desk, "far", at=(40.75, -73.75))
     await desk.cancel("van")
     assert await desk.jobs(zone="empty") == ["far"]
     assert await desk.jobs(zone="busy") == ["near", "van"]
-    assert await desk.jobs(vehicle_type="VEHICLE_TYPE_VAN") == ["van"]
-    assert await desk.jobs(vendor_id="shop") == ["far"]
     assert await desk.jobs(client_id="client-of-van") == ["van"]
-    assert await desk.jobs(start_time=later) == ["far"]
-    assert await desk.jobs(start_time=began, end_time=later) == ["near", "van"]
     assert await desk.jobs(late=True) == []
     with pytest.raises(InvalidField, match="no zone 'nowhere'"):
         await desk.jobs(zone="nowhere")
@@ -143,7 +137,7 @@ async def test_a_search_finds_ids_and_what_people_wrote(desk) -> None:
     assert await desk.jobs(text="') | 'x") == []
 
 
-async def test_couriers_are_found_by_state_vehicle_zone_and_what_was_written(desk) -> None:
+async def test_couriers_are_found_by_state_zone_and_what_was_written(desk) -> None:
     await desk.market.online(3)
     await desk.market.do(Command(GoOfflineRequest(courier_id="c1", offline={"reason": "flat tyre"})))
     await desk.market.do(intervention("send_notice", "c2", operator_id="olu", reason="r", notice="Bring the parcel"))
@@ -152,11 +146,8 @@ async def test_couriers_are_found_by_state_vehicle_zone_and_what_was_written(des
     assert await desk.couriers(text="tyre") == ["c1"]
     assert await desk.couriers(text="parcel") == ["c2"]
     assert sorted(await desk.couriers(text="C")) == ["c0", "c1", "c2"]
-    assert await desk.couriers(vehicle_type="VEHICLE_TYPE_BICYCLE") == []
     assert sorted(await desk.couriers(zone="busy")) == ["c0", "c2"]
     assert await desk.couriers(zone="empty") == []
-    desk.market.clock.wait(3600)
-    assert sorted(await desk.couriers(lost_contact=True)) == ["c0", "c2"]
 
 
 async def test_pages_of_couriers_show_everybody_once(desk) -> None:
