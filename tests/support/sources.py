@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+from dispatcher.market.state import rules
+
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("dispatcher", "geo", "gig", "load_tests", "matching", "ratings", "services")
 # The kinds of nodes that tests look for.
@@ -60,4 +62,5 @@ def import_again(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     module = importlib.util.module_from_spec(spec)
     with monkeypatch.context() as patch:
         patch.setitem(sys.modules, name, module)
+        patch.setattr(rules, "RULES", {})  # its rules register again
         spec.loader.exec_module(module)
