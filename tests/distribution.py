@@ -6,8 +6,11 @@ that share a fixture, single tests of a long module) and the units that take lon
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from xdist.scheduler import LoadScopeScheduling
 
+SYSTEM_TESTS = Path(__file__).with_name("system")
 # Parametrized by page.
 TUTORIALS = "tests/system/test_tutorials.py::test_every_command_and_every_piece_of_python_on_the_page_runs"
 # Prefixes of node ids, and about how many seconds the tests with this prefix take.
@@ -48,13 +51,15 @@ UNITS = {
     "tests/system/feed/test_webhooks.py": 15,
     "tests/system/research/test_running.py": 7,
     # The tests of make test. Modules of a folder share logs, tables or the parsed source files.
-    "tests/load_tests/research/": 70,
-    "tests/load_tests/research/simulation/test_mdrp.py": 20,
-    "tests/dispatcher/measures/": 12,
-    "tests/load_tests/test_recorded_decisions.py": 10,
-    "tests/dispatcher/market/engine/test_market_model.py": 12,
-    "tests/services/analysis/tables/": 6,
-    "tests/architecture/": 6,
+    "tests/load_tests/research/simulation/": 40,
+    "tests/load_tests/research/": 30,
+    "tests/architecture/": 15,
+    "tests/services/reports/": 10,
+    "tests/dispatcher/measures/": 8,
+    "tests/services/analysis/tables/": 7,
+    "tests/services/served/test_equivalence.py": 6,
+    "tests/load_tests/test_recorded_decisions.py": 5,
+    "tests/dispatcher/market/engine/test_market_model.py": 3,
 }
 
 

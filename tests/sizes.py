@@ -1,12 +1,14 @@
 """Two sizes of the tests: a small one for ``make test``, and a full one that ``--full`` chooses.
 
-A test has two sizes if it is a property, or if it or one of its fixtures uses the fixture ``size``. A case with the
-mark ``full`` runs only at full size. ``-m sized`` selects all of these.
+A test has two sizes if it is a property, or if it or one of its fixtures uses the fixture ``size``. A small run leaves
+out tests and cases with the mark ``full``. The mark ``sampled`` gives that mark to three of four cases of a test.
+``--full -m sized`` runs all that a small run has not proved.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import groupby
 from typing import Any, TypeVar
 
 import pytest
@@ -35,8 +37,17 @@ def costly(**more: Any) -> settings:
     return settings(max_examples=settings().max_examples // 4, **more)
 
 
-def is_sized(item: pytest.Item) -> bool:
-    """Return whether a full run of a test does more than a small one."""
+def mark_sizes(items: list[pytest.Item]) -> None:
+    """Mark the cases that a sample leaves out as ``full``, and the tests that do more in a full run as ``sized``."""
+    for _, cases in groupby(items, key=lambda item: item.nodeid.partition("[")[0]):
+        for number, item in enumerate(cases):
+            if number % 4 and item.get_closest_marker("sampled"):
+                item.add_marker("full")
+            if _is_sized(item):
+                item.add_marker("sized")
+
+
+def _is_sized(item: pytest.Item) -> bool:
     return isinstance(item, pytest.Function) and (
         is_hypothesis_test(item.obj) or "size" in item.fixturenames or item.get_closest_marker("full") is not None
     )

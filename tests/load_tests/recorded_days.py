@@ -33,8 +33,8 @@ def busiest_part(day: Path, folder: Path, orders: int) -> Path:
     return folder
 
 
-def write_cargo_instance(folder: Path) -> Path:
-    """Write a Cargo instance: 12 x 12 crossings, six vehicles with three seats, 80 customers in ten minutes."""
+def write_cargo_instance(folder: Path, customers: int = 80) -> Path:
+    """Write a Cargo instance: 12 x 12 crossings, six vehicles with three seats, 8 customers a minute."""
     place = {node: (-74 + node % SIDE * 0.00237, 40 + node // SIDE * 0.0018) for node in range(SIDE * SIDE)}
     pairs = [(node, node + 1) for node in place if node % SIDE < SIDE - 1]
     pairs += [(node, node + SIDE) for node in place if node < SIDE * (SIDE - 1)]
@@ -43,11 +43,11 @@ def write_cargo_instance(folder: Path) -> Path:
     edges = "\n".join(f"{a} {b} {BLOCK_M}" for a, b in pairs)
     (folder / "taxis.edges").write_text(f"{len(place)} {len(pairs)}\n{edges}\n")
     rows = [f"{number} {number * 23} -1 -3 0 -1" for number in range(1, 7)]
-    for number in range(80):
+    for number in range(customers):
         origin, destination, early = number * 37 % 144, (number * 53 + 71) % 144, number * 600 // 80
         blocks = abs(origin % SIDE - destination % SIDE) + abs(origin // SIDE - destination // SIDE)
         rows.append(f"{100 + number} {origin} {destination} 1 {early} {early + blocks * BLOCK_M // 10 + 360}")
-    header = "taxi-day\ntaxis TAXI\nVEHICLES 6\nCUSTOMERS 80\n\nID ORIGIN DEST Q EARLY LATE\n"
+    header = f"taxi-day\ntaxis TAXI\nVEHICLES 6\nCUSTOMERS {customers}\n\nID ORIGIN DEST Q EARLY LATE\n"
     path = folder / "day.instance"
     path.write_text(header + "\n".join(rows) + "\n")
     return path

@@ -12,18 +12,20 @@ from hypothesis import strategies as st
 
 from geo.zones.documents import is_clean_multiline
 from load_tests.research.traces.formats import FORMATS
+from tests.sizes import Size
 from tests.support.fuzz.mutations import damaged
 from tests.support.fuzz.readers import READERS
 from tests.support.fuzz.samples import written
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", READERS)
-def test_a_reader_reads_or_clearly_refuses_each_damaged_file(name: str, tmp_path: Path) -> None:
+def test_a_reader_reads_or_clearly_refuses_each_damaged_file(name: str, tmp_path: Path, size: Size) -> None:
     """Any error but the reader's own fails the test, and Hypothesis then shows the smallest damage that causes it."""
     reader, refusals = READERS[name], []
     samples = reader.samples()
 
-    @settings(max_examples=40, suppress_health_check=list(HealthCheck))
+    @settings(suppress_health_check=list(HealthCheck))
     @given(st.data())
     def read(data: st.DataObject) -> None:
         sample = samples[data.draw(st.integers(0, len(samples) - 1))]
@@ -35,9 +37,10 @@ def test_a_reader_reads_or_clearly_refuses_each_damaged_file(name: str, tmp_path
             refusals.append(str(error))
 
     read()
-    assert refusals
+    assert refusals or not size.is_full
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", READERS)
 def test_every_text_file_may_begin_with_a_byte_order_mark(name: str, tmp_path: Path) -> None:
     """Some editors and spreadsheets write it. A reader that refuses the file raises its error."""

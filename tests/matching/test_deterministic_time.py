@@ -18,6 +18,7 @@ from matching.solve.bundles.dives import dive_by_bundles
 from matching.solve.bundles.relaxation import Relaxation
 from matching.solve.candidates import eligible_pairs
 from matching.solve.round import solve, unmatched_penalty
+from tests.sizes import full_only
 
 
 def let_the_clock_jump(monkeypatch, seconds: float) -> None:
@@ -52,6 +53,7 @@ def result(found: Assignment) -> tuple[object, ...]:
     return found.digest, found.bound, found.edge.tolist(), found.planned.tolist(), found.price.tolist()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("budget_s", "loads"), [(0.05, 1), (0.1, 1), (0.2, 2)])
 def test_a_round_at_its_work_limit_gives_the_same_result_with_any_clock(monkeypatch, budget_s, loads) -> None:
     problem = deliveries(10, 50, 25, budget_s)
@@ -62,6 +64,7 @@ def test_a_round_at_its_work_limit_gives_the_same_result_with_any_clock(monkeypa
     assert result(solve(problem)) == result(still)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("orders", "budget_s"), [(50, 0.07), (200, 0.17), (200, 0.3)])
 def test_a_round_counts_at_most_5_percent_more_work_than_its_limit(monkeypatch, orders, budget_s) -> None:
     started: list[DeterministicTime] = []
@@ -76,6 +79,7 @@ def test_a_round_counts_at_most_5_percent_more_work_than_its_limit(monkeypatch, 
     assert started[-1].done_s <= 1.05 * budget_s
 
 
+@pytest.mark.full
 def test_branch_and_bound_stops_at_the_same_place_with_any_clock(monkeypatch) -> None:
     problem = deliveries(10, 50, 25, 1.01)
     assert not problem.is_large
@@ -94,7 +98,7 @@ def test_the_safety_stop_ends_a_round_that_has_work_left(monkeypatch) -> None:
 
 
 @pytest.mark.parametrize(
-    ("orders", "loads", "affordable_s"), [(50, 1, 0.07), (50, 2, 0.15), (200, 1, 0.2), (200, 1, 0.3)]
+    ("orders", "loads", "affordable_s"), [(50, 1, 0.07), *full_only((50, 2, 0.15), (200, 1, 0.2), (200, 1, 0.3))]
 )
 def test_a_round_on_a_slow_machine_ends_in_time_and_with_bundles(monkeypatch, orders, loads, affordable_s) -> None:
     # HiGHS reads the real clock. At this slowdown, it never reaches its time limit.

@@ -21,6 +21,7 @@ from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.source import Source
 from load_tests.research.traces.writing import write_trace
+from tests.sizes import Size
 
 REQUESTS, COURIERS = 500, 24
 
@@ -31,16 +32,16 @@ def day() -> Trace:
 
 
 @pytest.fixture(scope="session")
-def noon() -> Trace:
+def noon(size: Size) -> Trace:
     """The hours around noon, with about as many requests as in the same hours of ``day``."""
-    return generated_day(150, COURIERS, seed=5, hours=(9, 15))
+    return generated_day(size(30, 150), size(10, COURIERS), seed=5, hours=size((11, 12), (9, 15)))
 
 
 @pytest.fixture(scope="session")
-def short_day_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def short_day_folder(tmp_path_factory: pytest.TempPathFactory, size: Size) -> Path:
     """An afternoon with few requests, for tests that replay it many times."""
     folder = tmp_path_factory.mktemp("traces") / "short-day"
-    write_day(generated_day(80, 16, seed=5, hours=(16, 20)), folder)
+    write_day(generated_day(size(10, 80), size(6, 16), seed=5, hours=size((16, 17), (16, 20))), folder)
     return folder
 
 

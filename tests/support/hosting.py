@@ -1,4 +1,4 @@
-"""Databases and markets in the process of a test. ``tests/conftest.py`` has a database that all tests share."""
+"""Databases and markets in the process of a test. ``tests/servers.py`` has a database that all tests share."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from prometheus_client import CollectorRegistry
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
+from dispatcher.core.times import SECOND
 from geo.travel.roads.model import RoadTimes
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
@@ -28,6 +29,7 @@ from services.runtime.settings import SNAPSHOT_EVERY
 from services.worker.market_host import MarketConfig, MarketHost
 from tests.support.kit import spec
 
+OLD_US = 7 * 86_400 * SECOND
 _numbers = itertools.count()
 
 
@@ -90,6 +92,15 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     writer.close()
 
 
+class ResumingClock(MarketClock):
+    """A running clock that continues an old log at its end. Else the measures would count each hour since then."""
+
+    def not_before(self, time_us: int) -> None:
+        if 0 < time_us < self.now() - OLD_US:
+            self._base_us -= self.now() - time_us
+        super().not_before(time_us)
+
+
 def market_host(
     pool: asyncpg.Pool,
     market_id: str = "",
@@ -105,7 +116,7 @@ def market_host(
     """Return a host that the test starts and stops. Without an id, the market is a new one."""
     config = MarketConfig(market_id or f"market-{next(_numbers)}", chosen or policy.load("plain"), zones, table)
     metrics = ServiceMetrics(registry if registry is not None else CollectorRegistry())
-    return MarketHost(pool, config, clock or MarketClock(), metrics, snapshot_every, router=router)
+    return MarketHost(pool, config, clock or ResumingClock(), metrics, snapshot_every, router=router)
 
 
 @asynccontextmanager

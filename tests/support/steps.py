@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import zipfile
+from functools import cache
 
 import grpc
 import jsonschema
@@ -67,13 +68,20 @@ async def export_archive(transparency, role: str, person: str, asking: str = "")
     return b"".join(parts)
 
 
+@cache
+def _validator(text: bytes) -> jsonschema.Draft202012Validator:
+    """Check a schema once, because that takes longer than the check of an archive."""
+    schema = json.loads(text)
+    jsonschema.Draft202012Validator.check_schema(schema)
+    return jsonschema.Draft202012Validator(schema)
+
+
 async def export(transparency, role: str, person: str, asking: str = "") -> dict[str, list[dict]]:
     with zipfile.ZipFile(io.BytesIO(await export_archive(transparency, role, person, asking))) as archive:
         assert archive.testzip() is None
-        schema = json.loads(archive.read("schema.json"))
+        validator = _validator(archive.read("schema.json"))
         files = {name: archive.read(name).decode().splitlines() for name in archive.namelist() if ".jsonl" in name}
     lines = {name: [json.loads(line) for line in text] for name, text in files.items()}
-    jsonschema.Draft202012Validator.check_schema(schema)
-    jsonschema.validate(lines, schema)
-    assert set(lines) == set(schema["properties"])
+    validator.validate(lines)
+    assert set(lines) == set(validator.schema["properties"])
     return {name.removesuffix(".jsonl"): rows for name, rows in lines.items()}

@@ -143,12 +143,14 @@ def _is_copied(module: str) -> bool:
 def _is_local(name: str, module: ModuleType) -> bool:
     """Return whether a module is a user's own source file."""
     attributes = vars(module) if type(module) is ModuleType else {}
-    file = Path(attributes.get("__file__") or "")
-    return file.suffix == ".py" and attributes["__name__"] == name and _is_users(name.partition(".")[0], file)
+    file = str(attributes.get("__file__"))
+    return file.endswith(".py") and attributes["__name__"] == name and _is_users(name.partition(".")[0], file)
 
 
-def _is_users(package: str, path: Path) -> bool:
-    """Return whether a package at this path is neither ours, nor Python's, nor installed."""
+@cache
+def _is_users(package: str, place: str | Path) -> bool:
+    """Return whether a package at this place is neither ours, nor Python's, nor installed."""
+    path = Path(place)
     is_installed = not {"site-packages", "dist-packages"}.isdisjoint(path.parts) or path.is_relative_to(sys.base_prefix)
     return not (is_installed or package in PACKAGES or package in sys.stdlib_module_names)
 

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from dispatcher.core import money
 from dispatcher.core.money import DIGITS, WITHDRAWN, digits_of
 from dispatcher.money.tariffs import MAX_SUM
+from tests.sizes import full_only
 from tests.support.amounts import number
 
 CODES = st.sampled_from(sorted(DIGITS)) | st.text("ABCDEFGHIJKLMNOPQRSTUVWXYZ", min_size=3, max_size=3)
@@ -38,7 +39,7 @@ def test_digits_are_those_of_iso_4217(code: str, digits: int) -> None:
 
 
 @pytest.mark.parametrize("code", sorted(DIGITS))
-@pytest.mark.parametrize("minor_units", [0, 7, -123_456_789])
+@pytest.mark.parametrize("minor_units", [-123_456_789, *full_only(0, 7)])
 def test_an_amount_is_written_as_cldr_does_for_english(code: str, minor_units: int) -> None:
     pattern = "¤#,##0." + "0" * DIGITS[code]
     amount = Decimal(minor_units).scaleb(-DIGITS[code])

@@ -99,7 +99,10 @@ def test_the_reason_and_the_metadata_of_a_class_have_names_for_programs(error: D
 def constructed() -> Iterator[tuple[str, type[DispatchError], dict[str, ast.expr]]]:
     """Yield the place, class and arguments of each call in the code that makes an error."""
     for path in sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py")):
-        for node in ast.walk(ast.parse(path.read_text("utf-8"))):
+        code = path.read_text("utf-8")
+        if not any(f"{name}(" in code for name in CLASSES):
+            continue
+        for node in ast.walk(ast.parse(code)):
             if not isinstance(node, ast.Call):
                 continue
             kind = CLASSES.get(getattr(node.func, "attr", getattr(node.func, "id", "")))

@@ -29,6 +29,7 @@ def test_a_group_follows_its_own_observations_despite_outliers_and_a_new_one_fol
     assert estimates == pytest.approx([1200, 1200, 300, 600, 600], rel=0.08)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("late_s", [0, 120, 300, 3000])
 @pytest.mark.parametrize("prior_s", [300, 1500])
 def test_an_observer_who_comes_by_the_estimate_or_later_does_not_learn_ever_longer_times(

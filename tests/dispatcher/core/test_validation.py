@@ -169,8 +169,9 @@ HIDDEN = [
 
 
 @pytest.mark.parametrize(("request_type", "path"), TEXTS, ids=ids_of(TEXTS))
-def test_a_text_with_control_characters_is_refused_with_its_field(request_type, path) -> None:
-    for hidden in HIDDEN if path[-1].name in MULTILINE else [*HIDDEN, "\n", "\t", "\r"]:
+def test_a_text_with_control_characters_is_refused_with_its_field(request_type, path, size) -> None:
+    refused = HIDDEN if path[-1].name in MULTILINE else [*HIDDEN, "\n", "\t", "\r"]
+    for hidden in size([refused[0], refused[-1]], refused):
         allowed = BYTE_ORDER_MARK if path[-1].name in FILES else ""
         for text in (f"2026-11-25{hidden}", f"{allowed}{hidden}abc", f"abc{hidden}", f"{allowed}{hidden}"):
             assert name_of(path) in dict(violations_of(message_with(request_type, path, text))), repr(text)

@@ -69,6 +69,7 @@ def said(bench: Bench, event: events_pb.Event, language: Language) -> list[str]:
     return [entry_of(event, words).sentence, *effects([event], words)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", SENTENCES)
 def test_every_kind_of_event_has_french_and_german_sentences_without_a_placeholder(kind: str) -> None:
     bench = Bench()

@@ -33,7 +33,7 @@ from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.privacy.retention import Retention
 from services.worker.recovery.restoring import restore
-from tests.sizes import costly
+from tests.sizes import Size, costly, full_only
 from tests.support.hosting import market_host
 from tests.support.kit import Bench
 
@@ -41,11 +41,11 @@ _numbers = itertools.count()
 
 
 @pytest.fixture(scope="module")
-def log() -> list[events_pb.Event]:
+def log(size: Size) -> list[events_pb.Event]:
     """Return the log of a market in which most couriers go offline, and some of them come back."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(busy_market, "LEAVES", 0.8)
-        return BusyMarket(12, 80.0, 1.5).run()
+        return BusyMarket(12, 80.0, size(1.1, 1.5)).run()
 
 
 def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
@@ -145,7 +145,7 @@ def test_rewriting_reads_no_further_than_the_shifts_of_the_couriers(log) -> None
             assert online or not rewriter.pending
 
 
-@pytest.mark.parametrize("steps", [3, 12, 40])
+@pytest.mark.parametrize("steps", [3, *full_only(12, 40)])
 async def test_positions_are_kept_no_longer_than_the_policy_says_also_of_couriers_who_left(pool, log, steps) -> None:
     """The server applies the policy again and again while the log grows. Then everybody leaves."""
     store, numbers = LogStore(pool, f"old-{next(_numbers)}"), numbers_in(log)

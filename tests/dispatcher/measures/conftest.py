@@ -11,6 +11,7 @@ from dispatcher.measures import Reading
 from dispatcher.measures.report import reading_of
 from load_tests.research.simulation.busy_market import CENTRE, BusyMarket
 from tests.dispatcher.measures.recomputed import Day
+from tests.sizes import Size
 
 
 def halves() -> str:
@@ -26,13 +27,15 @@ def halves() -> str:
 
 
 @cache
-def _day() -> Day:
-    return Day(BusyMarket(couriers=110, jobs_an_hour=900, hours=3.5, zones=halves()).run())
+def _day(size: Size) -> Day:
+    return Day(
+        BusyMarket(couriers=size(40, 110), jobs_an_hour=size(400, 900), hours=size(1.2, 3.5), zones=halves()).run()
+    )
 
 
 @pytest.fixture(scope="package")
-def day() -> Day:
-    return _day()
+def day(size: Size) -> Day:
+    return _day(size)
 
 
 @pytest.fixture(scope="package")

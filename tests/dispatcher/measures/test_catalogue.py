@@ -9,6 +9,7 @@ import pytest
 from dispatcher.measures import CATALOGUE, METRICS, Measures, Reading
 from dispatcher.measures.declaration import Family, Kind, Measure, Metric, measure
 from tests.dispatcher.measures.recomputed import Day
+from tests.sizes import Size
 
 # Measures with values that need several weeks, or consequences for clients.
 PARTLY_EMPTY = {"exits", "promise_hit_rate", "rating_asymmetry"}
@@ -36,11 +37,11 @@ def test_each_measure_says_what_it_is_and_how_it_is_computed(one: Measure) -> No
 
 
 @pytest.mark.parametrize("one", CATALOGUE, ids=lambda one: one.slug)
-def test_each_measure_has_values_in_a_busy_market(one: Measure, reading: Reading) -> None:
+def test_each_measure_has_values_in_a_busy_market(one: Measure, reading: Reading, size: Size) -> None:
     value = one.value(reading)
     parts = list(value.values()) if isinstance(value, dict) else [value]
     assert parts
-    assert (any if one.slug in PARTLY_EMPTY else all)(part is not None for part in parts), value
+    assert (any if one.slug in PARTLY_EMPTY else size(any, all))(part is not None for part in parts), value
 
 
 def test_metrics_are_named_once_and_by_the_conventions_of_prometheus() -> None:

@@ -294,6 +294,7 @@ def test_the_day_has_all_kinds_of_events() -> None:
     assert bodies >= {"review_opened", "review_decided", "courier_offline"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("model", MODELS)
 @pytest.mark.parametrize("end", [0, -1], ids=["least", "most"])
 def test_all_values_together_at_one_end_of_their_bounds(end: int, model: str) -> None:
@@ -378,6 +379,7 @@ EARLIER: list[tuple[str, tuple[float | None, ...]]] = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "seconds"), [(name, seconds) for name, values in EARLIER for seconds in values], ids=str
 )

@@ -98,6 +98,7 @@ def test_too_many_points_are_refused() -> None:
         zones_from_geojson(collection({**CITY, "geometry": {"type": "Polygon", "coordinates": [ring]}}))
 
 
+@pytest.mark.full
 def test_the_greatest_allowed_number_of_queue_zones_can_be_read_and_searched() -> None:
     zones = zones_from_geojson(collection(*grid(MAX_ZONES, rule="queue")))
     assert len(zones.queue_names) == MAX_ZONES

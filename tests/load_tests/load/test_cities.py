@@ -15,6 +15,7 @@ from load_tests.research.cities.manhattan import Manhattan
 from load_tests.research.traces.cargo import read_instance
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.manhattan_data import data_folder
+from tests.sizes import full_only
 
 
 def city(kind: str, seed: int):
@@ -27,6 +28,7 @@ def city(kind: str, seed: int):
     return Manhattan(folder, rng), rng
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["generated", "manhattan"])
 def test_every_request_is_inside_the_service_area_and_takes_time(kind: str) -> None:
     place, rng = city(kind, 3)
@@ -41,7 +43,7 @@ def test_every_request_is_inside_the_service_area_and_takes_time(kind: str) -> N
     assert len({demand.kind for demand in demands}) == 2
 
 
-@pytest.mark.parametrize("kind", ["generated", "manhattan"])
+@pytest.mark.parametrize("kind", ["generated", *full_only("manhattan")])
 def test_the_same_seed_gives_the_same_city(kind: str) -> None:
     (one, rng_one), (two, rng_two) = city(kind, 5), city(kind, 5)
     assert list(islice(one.demands(rng_one, 20.0), 50)) == list(islice(two.demands(rng_two, 20.0), 50))

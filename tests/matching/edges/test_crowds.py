@@ -79,6 +79,7 @@ def test_jobs_of_a_crowd_beyond_a_limit_count_as_truncated(monkeypatch, bound) -
     assert (found.candidates.removed[cut_off, EligibilityFilter.TRUNCATED] > 0).all()
 
 
+@pytest.mark.full
 def test_a_crowd_is_also_served_in_one_round_with_bundles() -> None:
     problem = replace(concert(120, 400, 10), sharing=SHARED)
     found = solve(problem)

@@ -23,6 +23,7 @@ def test_a_round_finds_the_cheapest_feasible_route_of_every_pair(seed: int) -> N
     assert list(disagreements(problem, eligible_pairs(problem))) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_every_courier_drives_at_their_own_pace(seed: int) -> None:
     problem = (

@@ -144,6 +144,7 @@ def miswritten(name: str, draw: random.Random) -> str:
 
 
 @pytest.mark.skipif(not ANDORRA.exists(), reason="the extract of Andorra is not on this machine")
+@pytest.mark.full
 async def test_nine_in_ten_miswritten_names_of_andorra_are_among_the_first_three(pool, postgres, tmp_path) -> None:
     index = index_of(ANDORRA, tmp_path, pool, postgres.dsn)
     await index.load()

@@ -105,6 +105,7 @@ def explained(result: Result) -> str:
     return line
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("damage", UNUSABLE)
 @pytest.mark.parametrize("command", READERS, ids=" ".join)
 def test_an_event_that_no_reader_can_use_is_named(tmp_path: Path, command: tuple[str, ...], damage) -> None:
@@ -162,6 +163,7 @@ async def test_a_restore_refuses_an_unusable_event(tmp_path: Path, postgres: Emb
     assert f"event {PLACE} {UNUSABLE[damage]}" in line
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("damage", UNUSABLE)
 async def test_commands_name_an_unusable_event_in_the_database(
     tmp_path: Path, postgres: EmbeddedPostgres, pool, damage
@@ -197,6 +199,7 @@ async def test_an_upgrade_refuses_a_repair_before_the_latest_snapshot_and_change
     assert await stored() == before
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("damage", [unknown_job, with_nul, unknown_enum, emptied, skipped])
 async def test_a_restore_that_fails_at_an_event_succeeds_with_the_option_that_it_suggests(
     tmp_path: Path, postgres: EmbeddedPostgres, pool, damage, monkeypatch: pytest.MonkeyPatch

@@ -83,6 +83,7 @@ def test_fit_learns_the_speed_factors_of_a_road_network(log, tmp_path) -> None:
     assert len(found["roads"]["speed_factors"]) == 24
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("vehicles", [("BICYCLE",), ("FOOT",), ("CAR", "BICYCLE", "FOOT")])
 def test_each_trip_is_compared_with_the_roads_of_its_vehicle(tmp_path, vehicles) -> None:
     streets = StreetMap(HERE).grid(6)

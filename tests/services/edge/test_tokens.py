@@ -234,6 +234,7 @@ def pem(label: str, der: bytes) -> bytes:
     return f"-----BEGIN {label}-----\n{text}-----END {label}-----\n".encode()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("algorithm", ["ES256", "EdDSA"])
 def test_a_key_file_with_one_wrong_byte_is_read_or_refused_in_one_line(tmp_path, algorithm) -> None:
     path, key = tmp_path / "key.pem", new_key(algorithm)

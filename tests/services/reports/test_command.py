@@ -16,6 +16,7 @@ from services.cli.main import app
 from services.reports.files import differences, file_of, stamped
 from services.reports.request import Kind
 from tests.services.reports.markets import Calendar, busy_log, report
+from tests.sizes import full_only
 from tests.support.translations import ENGLISH_WORDS
 
 
@@ -30,7 +31,9 @@ def log(tmp_path_factory) -> Path:
     return path
 
 
-@pytest.mark.parametrize(("kind", "language"), [("notice", "fr"), ("evaluation", "de"), ("authority", "en")])
+@pytest.mark.parametrize(
+    ("kind", "language"), [("notice", "fr"), *full_only(("evaluation", "de"), ("authority", "en"))]
+)
 def test_each_file_of_a_document_verifies_until_it_is_changed(log: Path, tmp_path: Path, kind, language) -> None:
     done = gig(kind, log, "--out", tmp_path, "--language", language, "--status", "self-employed", "--public")
     assert done.exit_code == 0
@@ -80,6 +83,7 @@ def test_only_the_reader_and_never_the_file_can_exclude_the_text_from_the_compar
         assert len(differences(stamped(old.replace(b'"working_days": ', forged)), actual, figures_only=True)) == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("language", ["fr", "de"])
 @pytest.mark.parametrize("kind", Kind)
 def test_a_translated_document_has_no_english(kind: Kind, language: str) -> None:

@@ -28,7 +28,7 @@ ZONES = collection(
     square(WEST, SOUTH, WIDE / 3, name="station", rule="queue"),
     square(WEST + WIDE / 2, SOUTH + WIDE / 2, WIDE / 6, name="park", rule="no_pickup"),
 )
-COURIERS, CYCLES, JOBS_A_CYCLE, CYCLE_S = 24, 40, 8, 8.0
+COURIERS, JOBS_A_CYCLE = 24, 8
 # Couriers whose phones die after a third of the day, and couriers in the queue zone.
 SILENT, QUEUEING = 4, 6
 
@@ -53,14 +53,14 @@ class Day:
         self._placed = 0
         self.codes: Counter[str] = Counter()
 
-    async def run(self) -> None:
+    async def run(self, cycles: int, cycle_s: float) -> None:
         operator = caller("operator", "olu")
         zones = oversight_pb.SetZonesRequest(request_id="zones", operator_id="olu", geojson=ZONES)
         await self._market.oversight.SetZones(zones, metadata=operator)
         for courier in self._couriers:
             await courier.online(self._spot(self._number(courier) < QUEUEING))
-        for cycle in range(CYCLES):
-            if cycle == CYCLES // 3:
+        for cycle in range(cycles):
+            if cycle == cycles // 3:
                 for courier in self._couriers[-SILENT:]:
                     courier.cut()
                 del self._couriers[-SILENT:]
@@ -70,7 +70,7 @@ class Day:
             for courier in self._couriers:
                 await self._work(courier)
             await asyncio.gather(*map(self._move, self._couriers))
-            await self._market.pass_(CYCLE_S)
+            await self._market.pass_(cycle_s)
         for courier in self._couriers:
             courier.cut()
 
@@ -127,13 +127,15 @@ class Day:
         await courier.done(locations=courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude]))
 
 
-async def test_a_live_run_and_its_replay_make_the_same_events_byte_for_byte(pool, postgres, tmp_path_factory) -> None:
+async def test_a_live_run_and_its_replay_make_the_same_events_byte_for_byte(
+    pool, postgres, tmp_path_factory, size
+) -> None:
     folder = tmp_path_factory.mktemp("keys")
     async with hand_market(pool, postgres, folder, eventful_policy()) as market:
         opening = await market.log()
         kept = record(market.host, opening, market.clock.now())
         day = Day(market, seed=7)
-        await day.run()
+        await day.run(cycles=size(12, 40), cycle_s=size(20.0, 8.0))
         live = (await market.log())[len(opening) :]
     offline = await asyncio.to_thread(events_offline, kept)
     assert [one.WhichOneof("body") for one in offline] == [one.WhichOneof("body") for one in live]
@@ -147,4 +149,4 @@ async def test_a_live_run_and_its_replay_make_the_same_events_byte_for_byte(pool
         *("surge_updated", "courier_offline", "queue_joined", "queue_left", "zones_set", "job_expired"),
     }
     assert needed <= made.keys(), made
-    assert made["job_placed"] > 200
+    assert made["job_placed"] > size(60, 200)

@@ -126,6 +126,7 @@ async def test_a_reported_end_that_the_positions_rule_out_is_corrected(market) -
     cy.cut()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("first_s", [0, 600, -600])
 @pytest.mark.parametrize("second_s", [0, 600, -600])
 @pytest.mark.parametrize("is_same_session", [True, False])

@@ -280,6 +280,7 @@ async def test_a_month_is_paid_in_parts_and_in_full_although_later_cash_exceeds_
         assert await here.olu.month("2027-11") == november
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_whole", [False, True])
 async def test_payments_without_a_month_settle_the_oldest_amounts_that_they_cover(coop, is_whole) -> None:
     async with coop() as here:

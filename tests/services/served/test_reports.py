@@ -95,6 +95,7 @@ async def test_couriers_read_the_notice_and_only_operators_read_a_confidential_d
     }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", [Kind.EVALUATION, Kind.AUTHORITY])
 async def test_a_representative_gets_figures_once_ten_people_have_worked(market: HandMarket, kind: Kind) -> None:
     await work(market, 9)
@@ -154,6 +155,7 @@ async def test_a_period_has_whole_months_in_the_time_zone_of_the_market(market: 
     assert (february["start_time"], february["end_time"]) == ("2028-02-01T00:00:00+01:00", "2028-03-01T00:00:00+01:00")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("changes", "code", "text"),
     [

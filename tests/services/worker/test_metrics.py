@@ -16,6 +16,7 @@ from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.report import reading_of
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.metrics import MeasureCollector
+from tests.sizes import Size
 
 
 def scrape(readings: dict[str, Reading], *, openmetrics: bool = False) -> str:
@@ -25,8 +26,8 @@ def scrape(readings: dict[str, Reading], *, openmetrics: bool = False) -> str:
 
 
 @pytest.fixture(scope="module")
-def readings() -> dict[str, Reading]:
-    reading = reading_of(BusyMarket(couriers=30, jobs_an_hour=250, hours=1.0).run())
+def readings(size: Size) -> dict[str, Reading]:
+    reading = reading_of(BusyMarket(couriers=30, jobs_an_hour=250, hours=size(0.4, 1.0)).run())
     return {"one": reading, 'two "quoted" \\ markets': reading}
 
 
@@ -51,8 +52,8 @@ def test_exemplars_name_decisions_and_a_strict_parser_reads_all_of_it(readings: 
     assert all(set(exemplar.labels) == {"decision_id"} for exemplar in exemplars)
 
 
-def test_no_distribution_covers_fewer_than_ten_people() -> None:
-    reading = reading_of(BusyMarket(couriers=9, jobs_an_hour=60, hours=1.5).run())
+def test_no_distribution_covers_fewer_than_ten_people(size: Size) -> None:
+    reading = reading_of(BusyMarket(couriers=9, jobs_an_hour=60, hours=size(0.5, 1.5)).run())
     text = scrape({"m": reading})
     spread = [metric.name for metric in METRICS if metric.people]
     assert spread

@@ -44,6 +44,7 @@ def cash_taken(bench: PhoneBench) -> int:
     return sum(one.minor_units for one in transfers if one.line == CASH_ON_DELIVERY and one.holder_id == "ann")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
 @pytest.mark.parametrize("absences", list(product(range(3), repeat=2)))
 def test_all_goods_are_delivered_or_returned_with_their_codes_and_cash(

@@ -268,6 +268,7 @@ def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floo
     Collusion.run(size, 15, ("job_picked_up", "review_opened"))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("preset", PRESETS)
 @pytest.mark.parametrize(
     ("pickup", "dropoff", "steps"),

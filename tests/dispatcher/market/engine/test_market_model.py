@@ -6,6 +6,7 @@ import contextlib
 from collections import Counter
 from random import Random
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, consumes, initialize, invariant, multiple, rule
 
@@ -398,6 +399,7 @@ def test_no_sequence_of_actions_breaks_an_invariant(size):
     MarketModel.run(size, steps=30, must_reach=("change_answered", "job of a series", "job_picked_up"))
 
 
+@pytest.mark.full
 def test_the_model_reaches_each_outcome_of_a_change():
     reached = Counter()
     for seed in range(8):
@@ -412,7 +414,7 @@ def test_the_model_reaches_each_outcome_of_a_change():
     assert {"pickup changed", "stop_reported", *(f"change {name}" for name in outcomes)} <= reached.keys()
 
 
-def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions():
+def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions(size):
     wanted = {
         *("stop_reported", "waits for a window", "change made by the courier", "operator_acted"),
         *("reservation_confirmed", "reservation_ended", "reserved job begun", "offer in a wave"),
@@ -420,11 +422,13 @@ def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions()
         *("job_handed_over", "nobody there", "job resumed"),
     }
     reached = Counter()
-    for seed in (14, 15, 32, *range(16, 32), *range(33, 60)):  # put seeds first that together reach everything
+    seeds = 14, 15, 32, *range(16, 32), *range(33, 60)  # put seeds first that together reach everything
+    for seed in size(seeds[:1], seeds):
         model, chance = MarketModel(reached), Random(seed)
         model.open("shared", on_account=seed % 3 == 0, on_roads=seed % 4 == 1, wave=3, chance=chance)
-        model.rush(chance, steps=150)
+        model.rush(chance, steps=size(50, 150))
         model.teardown()
         if all(reached[name] for name in wanted):
             break
-    assert [name for name in wanted if not reached[name]] == []
+    if size.is_full:
+        assert [name for name in wanted if not reached[name]] == []

@@ -99,6 +99,7 @@ CALLS: dict[Call, str | None] = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("call", CALLS)
 @pytest.mark.parametrize("rule", REFUSED)
 def test_zones_and_pauses_apply_to_a_stop_by_what_happens_there(call: Call, rule: str) -> None:

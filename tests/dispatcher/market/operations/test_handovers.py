@@ -62,6 +62,7 @@ def paid(bench: Bench) -> dict[str, int]:
     return {**totals.workers, "ann": -totals.accounts["client"]}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("preset", ["plain", "shared", "fairwork"])
 @pytest.mark.parametrize(("stops", "done"), [(0, 0), (2, 0), (2, 1), (2, 2), (8, 3)])
 @pytest.mark.parametrize("couriers", [["cy"], ["cy", "di"]])

@@ -192,6 +192,7 @@ ENDS: dict[str, Callable[[Bench], object]] = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("on_account", "pays_cash"), [(False, False), (False, True), (True, False), (True, True)])
 @pytest.mark.parametrize("at_stop", ["COMPLETED", "FAILED", "ARRIVED", ""])
 @pytest.mark.parametrize("end", ENDS)

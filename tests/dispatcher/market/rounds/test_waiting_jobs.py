@@ -11,6 +11,7 @@ from dispatcher.market.engine.driver import Driver, SimulatedPositions
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from matching.solve.round import solve
+from tests.sizes import full_only
 from tests.support.kit import Bench, spec
 
 LONGEST_WINDOW_S, SHORTEST_WAIT_S = 600, 1
@@ -42,6 +43,7 @@ class Clockwork:
                     bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("placed_after_s", [1, 300, 599])
 @pytest.mark.parametrize("max_wait_s", [SHORTEST_WAIT_S, 60, LONGEST_WINDOW_S])
 def test_a_job_waits_for_a_round_however_short_its_wait_and_long_the_batch_window(
@@ -60,7 +62,7 @@ def test_a_job_waits_for_a_round_however_short_its_wait_and_long_the_batch_windo
 
 @pytest.mark.parametrize("waits", [False, True], ids=["offers at once", "offers when the courier must leave"])
 @pytest.mark.parametrize("max_wait_s", [SHORTEST_WAIT_S, 1200])
-@pytest.mark.parametrize("lead_s", [0, 600, 3600])
+@pytest.mark.parametrize("lead_s", [600, *full_only(0, 3600)])
 def test_a_scheduled_job_does_not_expire_before_its_pickup_time(lead_s: int, max_wait_s: int, waits: bool) -> None:
     chosen = policy.load("plain")
     chosen.jobs.max_wait.seconds = max_wait_s

@@ -11,6 +11,7 @@ from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time, unpaid_time, utilisation
 from tests.dispatcher.measures.recomputed import ON_JOB, WAITING, Day
+from tests.sizes import Size
 
 
 def test_time_by_phase_is_that_of_all_shifts(day: Day, reading: Reading) -> None:
@@ -19,7 +20,7 @@ def test_time_by_phase_is_that_of_all_shifts(day: Day, reading: Reading) -> None
     assert utilisation(reading)["all"] == pytest.approx(phases[ON_JOB] / phases.sum())
 
 
-def test_utilisation_by_hour_covers_every_full_hour(day: Day, reading: Reading) -> None:
+def test_utilisation_by_hour_covers_every_full_hour(day: Day, reading: Reading, size: Size) -> None:
     rows = defaultdict(lambda: [0, 0, 0, 0])
     last_full_hour = day.end_us // HOUR_US * HOUR_US
     for work in day.work.values():
@@ -29,7 +30,7 @@ def test_utilisation_by_hour_covers_every_full_hour(day: Day, reading: Reading) 
                 rows[hour % 24][phase] += max(inside, 0)
     expected = {f"{hour:02d}h": row[ON_JOB] / sum(row) for hour, row in rows.items() if sum(row)}
     assert {name: share for name, share in utilisation(reading).items() if name != "all"} == pytest.approx(expected)
-    assert len(expected) > 2
+    assert len(expected) > size(0, 2)
 
 
 def test_unpaid_time_is_waiting_and_what_no_pay_line_covers(day: Day, reading: Reading) -> None:

@@ -35,6 +35,7 @@ def test_the_share_below_the_floor_counts_couriers_online_for_an_hour(day: Day, 
     assert below_floor(reading)["gross"] == pytest.approx(np.mean([earnings < floor for earnings in hourly]))
 
 
+@pytest.mark.full
 def test_top_ups_are_a_share_of_pay_without_tips(day: Day, reading: Reading) -> None:
     rows = day.postings.execute("SELECT lower(line), sum(amount) FROM leg WHERE account = 'COURIER' GROUP BY line")
     lines = dict(rows.fetchall())

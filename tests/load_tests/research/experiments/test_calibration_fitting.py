@@ -97,6 +97,7 @@ def test_days_with_stray_records_are_left_out_even_if_they_are_the_majority() ->
     assert [day.day for day in full_days(requests)] == [3, 4]
 
 
+@pytest.mark.full
 def test_the_fit_ignores_the_unseen_day_and_its_files_repeat_the_result_in_a_replay(tmp_path: Path) -> None:
     write_day(rides(1, 2, 1), tmp_path / "trace")
     output = run("calibrate", tmp_path, "--behaviour", "taxi", "--published", "hours=25", "--json")
@@ -118,6 +119,7 @@ def test_a_single_day_is_fitted_and_compared_with_its_recorded_shifts(tmp_path: 
     assert "only one day" in run("calibrate", tmp_path, "--behaviour", "fixed")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("source", ["trace", "trace.csv"])
 def test_negative_fares_are_left_out_of_the_fit_with_a_warning(tmp_path: Path, source: str) -> None:
     day = rides(1, count=60)

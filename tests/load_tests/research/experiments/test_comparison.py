@@ -12,6 +12,7 @@ from load_tests.research.experiments.report.page import number
 from load_tests.research.traces.schema import table_of_rows
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seeds", [3, 5, 20])
 def test_one_in_twenty_differences_by_chance_is_clear(seeds: int) -> None:
     experiments = np.random.default_rng(4).normal(0.0, 7.0, (4_000, seeds))

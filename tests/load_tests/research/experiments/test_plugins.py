@@ -26,6 +26,7 @@ from load_tests.research.simulation.replay.trace_replay import TraceReplay
 from load_tests.research.traces.generated import generated_day
 from matching.solve.matchers import best_routes
 from services.cli.main import app
+from tests.sizes import full_only
 from tests.support.matchers import FARTHEST
 
 BUSY_HOUR = generated_day(30, 6, seed=5, hours=(12, 13))
@@ -56,7 +57,7 @@ def log_of(policy: str, plugins: Plugins) -> list:
     return events
 
 
-@pytest.mark.parametrize("policy", ["plain", "greedy", "shared", "delivery", "rides"])
+@pytest.mark.parametrize("policy", ["shared", *full_only("plain", "greedy", "delivery", "rides")])
 def test_a_matcher_that_calls_the_built_in_one_writes_the_same_log_but_for_its_name(policy: str) -> None:
     events = log_of(policy, Plugins.of(matcher=lambda problem: best_routes(problem)))
     reasons = [event.offer_made.offer.reason for event in events if event.HasField("offer_made")]
@@ -165,6 +166,7 @@ def test_a_matcher_that_cannot_be_copied_says_what_to_do(short_day_folder: Path)
         key(short_day_folder, lambda _: lock)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("source", "variant", "message"),
     [
@@ -211,6 +213,7 @@ def what_if(variant: research.Variant, *options: str):
     return CliRunner().invoke(app(), ["counterfactual", log, *usual, *options], catch_exceptions=False)
 
 
+@pytest.mark.full
 def test_a_counterfactual_refuses_a_matcher_that_nothing_uses(here: Path) -> None:
     (here / "mine.py").write_text(FARTHEST, "utf-8")
     ended = what_if(research.Variant("plain"), "--matchers", "mine:farthest")
@@ -222,6 +225,7 @@ def test_a_counterfactual_refuses_a_matcher_that_nothing_uses(here: Path) -> Non
     assert json.loads(tried.stdout)["summary"]["jobs_to_another_courier_share"] > 0
 
 
+@pytest.mark.full
 def test_a_counterfactual_names_the_plug_ins_of_the_log_that_it_lacks(here: Path) -> None:
     (here / "mine.py").write_text(f"{FARTHEST}\ndef flat(trip): return 900, 700", "utf-8")
     variant = research.Variant("own", matcher="mine:farthest", pricing="mine:flat")

@@ -95,6 +95,7 @@ def test_outside_work_occurs_at_the_configured_rate() -> None:
     assert np.mean(waits) == pytest.approx(1800.0, rel=0.03)
 
 
+@pytest.mark.full
 def test_a_fit_of_a_log_reports_its_sample_sizes(log_trace: Trace) -> None:
     found = fitting.fit(log_trace)
     made = settings.load("lively").couriers

@@ -27,11 +27,12 @@ from load_tests.research.simulation.instances.cargo_check import Limits, limits_
 from load_tests.research.traces.cargo import read_instance
 from services.cli.main import app
 from tests.load_tests.recorded_days import write_cargo_instance
+from tests.sizes import full_only
 
 
 @pytest.fixture(scope="module")
-def trace(tmp_path_factory) -> Path:
-    return write_cargo_instance(tmp_path_factory.mktemp("cargo"))
+def trace(tmp_path_factory, size) -> Path:
+    return write_cargo_instance(tmp_path_factory.mktemp("cargo"), size(24, 80))
 
 
 def play(trace: Path, name: str, vehicles: int | None = None) -> CargoDay:
@@ -44,7 +45,7 @@ def pooled(trace: Path) -> CargoDay:
     return play(trace, "cargo-pooled")
 
 
-@pytest.mark.parametrize("name", ["cargo-greedy", "cargo-batch", "cargo-pooled", "cargo-pooled-limits"])
+@pytest.mark.parametrize("name", ["cargo-greedy", "cargo-pooled", *full_only("cargo-batch", "cargo-pooled-limits")])
 def test_a_replay_follows_every_rule_and_is_repeatable(trace, tmp_path, name) -> None:
     day = play(trace, name)
     write_routes(day.waypoints, tmp_path)

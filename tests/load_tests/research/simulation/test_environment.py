@@ -20,6 +20,7 @@ from load_tests.research.simulation.replay.scenario import Scenario, prepare_sce
 from load_tests.research.simulation.replay.trace_replay import replay_day
 from load_tests.research.traces.generated import generated_day
 from matching.solve.matchers import MatchingProblem, Route, best_routes
+from tests.sizes import full_only
 
 QUIET = generated_day(16, 12, seed=5, all_day=True, hours=(17, 19))
 # Jobs wait for couriers, so rounds have several jobs, and bundles.
@@ -68,7 +69,7 @@ def play(env: DispatchEnv, agent: Agent, seed: int | None = 1) -> Episode:
     return Episode(tables, rewards, info["results"], env.record.sha256)
 
 
-@pytest.mark.parametrize("policy", ["plain", "greedy", "shared", "delivery"])
+@pytest.mark.parametrize("policy", ["plain", *full_only("greedy", "shared", "delivery")])
 def test_the_action_of_zeros_gives_the_log_and_the_results_of_a_plain_replay(policy: str) -> None:
     record, _ = replay_day(scenarios(BUSY, policy)(1))
     episode = play(environment("Deadhead share", trace=BUSY, policy=policy), linear())
@@ -113,6 +114,7 @@ def test_a_bundle_gets_the_shifts_of_all_its_jobs(monkeypatch: pytest.MonkeyPatc
     assert shifts_s == {1: {300}, 2: {600}}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", ["shared", "delivery"])
 def test_any_numbers_are_a_valid_action(policy: str) -> None:
     rng, values = np.random.default_rng(0), [np.nan, np.inf, -np.inf, 1e30, -3.0, -1.0, -0.4, 0.0, 0.7]
@@ -138,6 +140,7 @@ def test_an_episode_without_a_choice_ends_at_its_first_step() -> None:
     assert (episode.rewards, episode.results["service_rate"]) == ([0.0], 0.0)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reward", "advice"),
     [

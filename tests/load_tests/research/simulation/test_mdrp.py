@@ -32,11 +32,12 @@ from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
 from services.cli.main import app
 from tests.load_tests.recorded_days import FILES, REAL, busiest_part, needs_recorded_days
+from tests.sizes import Size, full_only
 
 # Days with fewer couriers than the orders need: published dispatchers leave some of them undelivered. The system
 # tests replay these as a whole. Others are replayed here, in part.
 SCARCE = frozenset({"1o50t100s1p100", "1r50t100s1p100"})
-ORDERS_OF_A_PART = 60
+DAYS = sorted({path.name for path in REAL.glob("*t*s*p*")} - SCARCE) or ["none"]
 
 
 @pytest.fixture
@@ -68,6 +69,7 @@ def test_a_small_day_has_the_expected_times(folder: Path, tmp_path: Path) -> Non
     assert log_violations(day.events) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("ready", [(20, 23), (23, 20), (20, 20, 22), (11, 11)])
 def test_offer_and_plan_of_a_bundle_have_the_times_that_the_courier_drives(folder: Path, ready) -> None:
     heading = FILES["orders.txt"].splitlines()[0]
@@ -100,6 +102,7 @@ def test_the_same_day_gives_the_same_log(folder: Path) -> None:
     assert summarise(play(folder)[1])["log_sha256"] == summarise(play(folder)[1])["log_sha256"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("file", "pattern", "instead", "message"),
     [
@@ -167,9 +170,9 @@ def test_a_preset_for_live_service_follows_the_rules_of_the_instance(folder: Pat
 
 
 @needs_recorded_days
-@pytest.mark.parametrize("name", sorted({path.name for path in REAL.glob("*t*s*p*")} - SCARCE) or ["none"])
-def test_the_command_solves_every_recorded_day_feasibly(name: str, tmp_path: Path) -> None:
-    solved_feasibly(busiest_part(REAL / name, tmp_path / name, ORDERS_OF_A_PART), tmp_path)
+@pytest.mark.parametrize("name", [DAYS[0], *full_only(*DAYS[1:])])
+def test_the_command_solves_every_recorded_day_feasibly(name: str, tmp_path: Path, size: Size) -> None:
+    solved_feasibly(busiest_part(REAL / name, tmp_path / name, size(15, 60)), tmp_path)
 
 
 def solved_feasibly(day: Path, out: Path) -> dict:

@@ -72,6 +72,7 @@ def test_estimates_and_driving_follow_the_streets(folder, roads, tmp_path) -> No
         assert (micros(job.end_time) - micros(job.pickup_time)) / SECOND == pytest.approx(seconds, abs=0.01)
 
 
+@pytest.mark.full
 def test_simulated_cyclists_need_the_times_of_their_own_profile(tmp_path) -> None:
     roads = StreetMap(CORNER).grid(16, step=3).prepared(tmp_path, profiles=(Profile.CAR, Profile.BICYCLE))
     column = DAY.shifts.schema.get_field_index("vehicle")
@@ -119,6 +120,7 @@ def test_the_travel_error_is_that_of_the_model_in_use(roads) -> None:
     assert str(on_streets).startswith("Road travel times")
 
 
+@pytest.mark.full
 def test_a_calibration_drives_on_the_roads(roads, tmp_path) -> None:
     write_day(at_half_speed(DAY, roads), tmp_path / "day")
     options = ["--out", str(tmp_path / "out"), "--roads", str(roads.path), "--behaviour", "fixed", "--processes", "1"]
@@ -127,6 +129,7 @@ def test_a_calibration_drives_on_the_roads(roads, tmp_path) -> None:
     assert "the road network city" in (tmp_path / "out/calibration.html").read_text("utf-8")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("name", "own_travel"), [("plain", False), ("shared", False), ("plain", True)])
 def test_a_replay_ends_although_a_river_divides_the_city(tmp_path, name, own_travel) -> None:
     streets = StreetMap(CORNER)

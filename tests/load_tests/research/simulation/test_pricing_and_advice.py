@@ -29,15 +29,21 @@ from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import replay_day
 from load_tests.research.traces.generated import generated_day
+from load_tests.research.traces.reading import Trace
+from tests.sizes import Size, full_only
 from tests.support.days import replayed
 from tests.support.kit import HERE, THERE, Bench, north, stop
 
 # Under the policy "city", it has surge and nudges.
-RUSH = generated_day(80, 20, seed=5, hours=(17, 19))
 
 
-def log_of(policy: str, behaviour: str = "lively", **plugins: Any) -> list[events_pb.Event]:
-    return replayed(RUSH, policies.load(policy), settings.load(behaviour), plugins=Plugins.of(**plugins))[0]
+@pytest.fixture(scope="module")
+def rush(size: Size) -> Trace:
+    return generated_day(size(30, 80), size(10, 20), seed=5, hours=size((17, 18), (17, 19)))
+
+
+def log_of(rush: Trace, policy: str, behaviour: str = "lively", **plugins: Any) -> list[events_pb.Event]:
+    return replayed(rush, policies.load(policy), settings.load(behaviour), plugins=Plugins.of(**plugins))[0]
 
 
 def bodies(events: list[events_pb.Event], kind: str) -> list[Any]:
@@ -53,12 +59,15 @@ def tick(bench: Bench) -> list[events_pb.Event]:
     return bench.take(bench.market.tick_surge(PositionDelta.none(), bench.now))
 
 
-@pytest.mark.parametrize("policy", ["plain", "city"])
-def test_plugins_that_call_the_built_in_functions_give_the_same_log_as_none(policy: str) -> None:
-    events = log_of(policy)
-    assert log_of(policy, pricing=tariff_prices, advice=towards_surge) == events
+@pytest.mark.parametrize("policy", ["city", *full_only("plain")])
+def test_plugins_that_call_the_built_in_functions_give_the_same_log_as_none(
+    rush: Trace, policy: str, size: Size
+) -> None:
+    events = log_of(rush, policy)
+    assert log_of(rush, policy, pricing=tariff_prices, advice=towards_surge) == events
     if policy == "city":
         assert bodies(events, "nudge_sent")
+    if policy == "city" and size.is_full:
         assert any(placed.job.HasField("surge") for placed in bodies(events, "job_placed"))
 
 
@@ -69,10 +78,10 @@ def flat(_trip: PricingProblem) -> tuple[int, int]:
     return 900, 100
 
 
-def test_own_prices_are_on_every_job_and_in_a_balanced_ledger() -> None:
-    events = log_of("city", pricing=flat)
+def test_own_prices_are_on_every_job_and_in_a_balanced_ledger(rush: Trace) -> None:
+    events = log_of(rush, "city", pricing=flat)
     jobs = [placed.job for placed in bodies(events, "job_placed")]
-    assert len(jobs) == RUSH.requests.num_rows
+    assert len(jobs) == rush.requests.num_rows
     for job in jobs:
         for price, amount in ((job.fare, 900), (job.pay, 100)):
             assert sum(line.minor_units for line in price.lines) == price.total.minor_units == amount
@@ -130,13 +139,13 @@ def test_a_wrong_price_names_the_plugin_and_the_job(result: object) -> None:
         bench_with(pricing=mine).place("j7")
 
 
-def test_an_exception_of_the_pricing_stops_the_replay() -> None:
+def test_an_exception_of_the_pricing_stops_the_replay(rush: Trace) -> None:
     def refusing(_trip: PricingProblem) -> tuple[int, int]:
         raise InvalidField("spec", "is too dear", "TOO_DEAR")
 
     plugins = Plugins.of(pricing=refusing)
     with pytest.raises(PluginError, match=r"(?s)refusing.*job"):
-        replay_day(prepare_scenario(RUSH, policies.load("plain"), settings.load("lively"), 1, plugins=plugins))
+        replay_day(prepare_scenario(rush, policies.load("plain"), settings.load("lively"), 1, plugins=plugins))
 
 
 # --- Advice
@@ -146,9 +155,9 @@ def to_the_north(problem: AdviceProblem) -> list[tuple[int, Point]]:
     return [(row, (latitude + 0.02, longitude)) for row, (latitude, longitude) in enumerate(problem.positions)]
 
 
-@pytest.mark.parametrize("behaviour", ["lively", "taxi"])
-def test_couriers_follow_some_advice_under_the_default_policy(behaviour: str) -> None:
-    events = log_of("plain", behaviour, advice=to_the_north)
+@pytest.mark.parametrize("behaviour", ["lively", *full_only("taxi")])
+def test_couriers_follow_some_advice_under_the_default_policy(rush: Trace, behaviour: str) -> None:
+    events = log_of(rush, "plain", behaviour, advice=to_the_north)
     outcomes = {closed.outcome for closed in bodies(events, "nudge_closed")}
     assert outcomes >= {courier_pb.NUDGE_OUTCOME_FOLLOWED, courier_pb.NUDGE_OUTCOME_NOT_FOLLOWED}
     assert list(violations(events)) == []

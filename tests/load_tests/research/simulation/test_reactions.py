@@ -62,6 +62,7 @@ def test_at_a_tenth_of_the_pay_couriers_work_far_less() -> None:
     assert totals(replayed(times("pays", 0.1)))["online_hours"] < 0.4 * usual_hours()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "changes",
     [
@@ -97,6 +98,7 @@ def test_usual_fares_in_another_currency_are_refused_with_advice() -> None:
         replayed({}, euros)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("behaviour", ["lively", "lively+reactions"])
 def test_a_plug_in_that_calls_the_built_in_behaviour_gives_the_same_log(behaviour: str) -> None:
     asked = set()

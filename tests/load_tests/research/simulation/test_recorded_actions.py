@@ -98,6 +98,7 @@ def test_a_quote_that_nobody_accepts_is_no_request() -> None:
     assert record.service()["expired_share"] == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("before_s", "quoted"), [(0, True), (299, True), (300, False)])
 def test_a_client_accepts_a_quote_unless_it_would_expire(before_s: int, quoted: bool) -> None:
     events, _, refused = replay_of(small_with(quote(FIRST["request_id"], before_s)))

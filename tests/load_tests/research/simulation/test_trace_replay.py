@@ -28,19 +28,17 @@ from load_tests.research.traces.mdrp import read_instance
 from load_tests.research.traces.reading import Trace, read_trace
 from load_tests.research.traces.schema import SHIFTS
 from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
+from tests.sizes import Size, full_only
 from tests.support.days import replayed
 
 # The busiest part of a recorded day, so that many orders are in progress at a time.
-ORDERS = 50
+ORDERS = 12, 50
 CASES = [
     ("plain", "fixed"),
-    ("plain", "lively"),
-    ("greedy", "lively"),
     ("delivery", "uncertain"),
-    ("delivery", "withheld"),
-    ("shared", "lively"),
     ("city", "lively"),
-    ("nyc-tlc", "fixed"),
+    *full_only(("plain", "lively"), ("greedy", "lively"), ("shared", "lively")),
+    *full_only(("delivery", "withheld"), ("nyc-tlc", "fixed")),
 ]
 
 
@@ -88,7 +86,7 @@ time_to_confirm = "300s"
     assert list(violations(events)) == []
 
 
-def test_trips_have_their_recorded_duration(log_trace: Trace) -> None:
+def test_trips_have_their_recorded_duration(log_trace: Trace, size: Size) -> None:
     _, record, _ = replayed(log_trace, policies.load("plain"), settings.load("fixed"))
     recorded = {
         row["request_id"]: (row["recorded_dropoff_time"] - row["recorded_pickup_time"]).total_seconds()
@@ -96,12 +94,13 @@ def test_trips_have_their_recorded_duration(log_trace: Trace) -> None:
         if row["recorded_state"] == "completed"
     }
     jobs = [row for row in record.jobs().to_pylist() if row["job_id"] in recorded and row["state"] == "completed"]
-    assert len(jobs) > 400
+    assert len(jobs) > size(80, 400)
     for row in jobs:
         took = (row["end_time"] - row["pickup_time"]).total_seconds()
         assert took == pytest.approx(recorded[row["job_id"]], abs=1e-5)
 
 
+@pytest.mark.full
 def test_a_log_replayed_under_its_own_policy_is_similar(log_trace: Trace) -> None:
     """It is not equal, because the travel model is fitted to the trips, and the seed is another one."""
     _, record, _ = replayed(log_trace, policies.load("city"), settings.load("lively"), seed=11)
@@ -135,22 +134,23 @@ def test_travel_times_are_estimated_from_recorded_trips(log_trace: Trace, day: T
     assert np.mean(fitted.speeds_mps) == pytest.approx(assumed.speeds_mps[0], rel=0.02)
 
 
-def test_people_in_the_log_follow_their_models(log: list[events_pb.Event]) -> None:
+def test_people_in_the_log_follow_their_models(log: list[events_pb.Event], size: Size) -> None:
     kinds = Counter(event.WhichOneof("body") for event in log)
     reasons = Counter(event.courier_offline.reason for event in log if event.HasField("courier_offline"))
-    assert reasons["took a job elsewhere"] > 5
-    assert kinds["job_rated"] > 100
+    assert reasons["took a job elsewhere"] > size(0, 5)
+    assert kinds["job_rated"] > size(20, 100)
     moved = sum(len(event.round_settled.moved_number_deltas) for event in log if event.HasField("round_settled"))
     assert moved > 0
 
 
-def test_clients_cancel_without_couriers(noon: Trace) -> None:
+def test_clients_cancel_without_couriers(noon: Trace, size: Size) -> None:
     few = replace(noon, shifts=noon.shifts.slice(0, 1))
     behaviour = settings.parse('name = "x"\n[clients.patience]\nscale_s = 120.0', "x")
     _, record, _ = replayed(few, policies.load("plain"), behaviour)
-    assert record.states["cancelled"] > 100
+    assert record.states["cancelled"] > size(20, 100)
 
 
+@pytest.mark.full
 def test_couriers_move_to_surge_zones(noon: Trace) -> None:
     behaviour = settings.parse(
         'name = "x"\n[couriers.repositioning]\nshare = 1.0\nafter_idle_s = 60\nwithin_km = 10\nmin_gain_percent = 10',
@@ -181,31 +181,34 @@ def test_couriers_far_from_the_requests_stay_there(noon: Trace) -> None:
     assert max(online) == pytest.approx(max(far["latitude"].to_pylist()))
 
 
-def test_very_long_shifts_are_worked_to_their_end(noon: Trace, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_very_long_shifts_are_worked_to_their_end(noon: Trace, monkeypatch: pytest.MonkeyPatch, size: Size) -> None:
+    longest_us = size(1800, 3600) * SECOND
     for module in ("dispatcher.market.couriers.decide", "load_tests.research.simulation.replay.trace_replay"):
-        monkeypatch.setattr(f"{module}.LONGEST_SHIFT_US", 3600 * SECOND)
+        monkeypatch.setattr(f"{module}.LONGEST_SHIFT_US", longest_us)
     events, _, replay = replayed(noon, policies.load("plain"), settings.load("fixed"))
-    assert max(np.subtract(replay.scenario.day.roster.offline_us, replay.scenario.day.roster.online_us)) > 3600 * SECOND
+    assert max(np.subtract(replay.scenario.day.roster.offline_us, replay.scenario.day.roster.online_us)) > longest_us
     came = [event.courier_online.courier_id for event in events if event.HasField("courier_online")]
     assert set(came) == set(replay.scenario.day.roster.courier_ids)
     last = max(micros(event.time) for event in events if event.HasField("courier_offline"))
     assert last >= max(replay.scenario.day.roster.offline_us)
 
 
-def test_a_job_that_the_policy_refuses_is_counted(day: Trace) -> None:
+def test_a_job_that_the_policy_refuses_is_counted(day: Trace, noon: Trace, size: Size) -> None:
     policy = policies.load("plain")
     for tariffs in (policy.fares, policy.pays):
         del tariffs[0]
-    _, record, replay = replayed(day, policy, settings.load("fixed"))
-    assert sum(replay.refused.values()) == 500
+    _, record, replay = replayed(size(noon, day), policy, settings.load("fixed"))
+    assert sum(replay.refused.values()) == size(30, 500)
     assert record.states.total() == 0
 
 
 @needs_recorded_days
-@pytest.mark.parametrize("name", ["0o50t100s1p100", "1o100t100s2p100"])
+@pytest.mark.parametrize("name", ["0o50t100s1p100", *full_only("1o100t100s2p100")])
 @pytest.mark.parametrize("preset", ["mdrp", "mdrp-batch"])
-def test_an_instance_replayed_as_a_trace_has_the_same_results(name: str, preset: str, tmp_path: Path) -> None:
-    part = busiest_part(REAL / name, tmp_path / name, ORDERS)
+def test_an_instance_replayed_as_a_trace_has_the_same_results(
+    name: str, preset: str, tmp_path: Path, size: Size
+) -> None:
+    part = busiest_part(REAL / name, tmp_path / name, size(*ORDERS))
     _, record, _ = replayed(read_trace(part), policies.load(preset), settings.load("fixed"))
     instance = read_instance(part)
     by_rules = MdrpSimulation(instance, with_instance_rules(policies.load(preset), instance.parameters)).run()
@@ -215,7 +218,7 @@ def test_an_instance_replayed_as_a_trace_has_the_same_results(name: str, preset:
         for order, dropoff in zip(delivery.orders, delivery.dropoffs, strict=True)
     }
     ours = {row["job_id"]: row for row in record.jobs().to_pylist()}
-    assert len(ours) == ORDERS
+    assert len(ours) == size(*ORDERS)
     assert ours.keys() == theirs.keys()
     assert all(ours[job_id]["courier_id"] == courier for job_id, (courier, _, _) in theirs.items())
 

@@ -66,6 +66,7 @@ def test_odd_rows_alone_still_give_valid_travel_settings(rows, times) -> None:
 
 
 @needs_taxi_trips
+@pytest.mark.full
 def test_a_month_of_taxi_trips_gives_plausible_travel_times() -> None:
     path, choices = TLC / "green_tripdata_2025-11.parquet", ReadOptions(zones=TLC / "taxi_zones.shp")
     travel = travel_of(read_trace(path, choices))

@@ -35,6 +35,7 @@ class WatchedTally(Tally):
     """A tally with weak references."""
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("content", "batches"), [("a,b\n1,2\n1\n", 2), ("a,b\n1,2\n", 1), ('a,b\n1,"2', 2)])
 def test_arrow_holds_nothing_of_python_after_reading(tmp_path: Path, content: str, batches: int) -> None:
     """If Arrow's threads released it while Python ends, the process would abort."""

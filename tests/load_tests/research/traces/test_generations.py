@@ -24,6 +24,7 @@ def read(path: Path) -> Trace:
     return read_trace(path, ReadOptions(zones=zones))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", ["csv", "csv with spaces, an empty line and surplus commas", "parquet"])
 @pytest.mark.parametrize("generation", GENERATIONS)
 def test_each_generation_of_new_york_gives_the_same_trip(tmp_path: Path, generation: str, form: str) -> None:

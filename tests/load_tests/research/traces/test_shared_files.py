@@ -77,6 +77,7 @@ def test_city_files_are_repaired_or_refused_with_all_errors(name: str, repairs: 
     assert len(refused.value.violations) == faults
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "kept", "dropped", "noted"),
     [
@@ -142,6 +143,7 @@ def green() -> Trace:
     return read_trace(DATA / "tlc/green_tripdata_2025-11.parquet", ReadOptions(zones=ZONES))
 
 
+@pytest.mark.full
 def test_a_month_of_green_taxis_keeps_plausible_trips(green: Trace) -> None:
     assert green.tally.rows == 46_912
     assert green.tally.dropped["reverses the fare of another row"] == 139
@@ -159,12 +161,14 @@ def test_a_month_of_green_taxis_keeps_plausible_trips(green: Trace) -> None:
     assert max(green.requests["persons"].to_pylist()) > 6
 
 
+@pytest.mark.full
 def test_drawn_couriers_seat_every_request_of_a_month(green: Trace) -> None:
     day = prepare(green, behaviours.load("lively"), 1)
     assert day.seats == max(day.requests.persons)
     assert list(supply_warnings(green, policy.load("plain"))) == []
 
 
+@pytest.mark.full
 def test_taxi_trips_of_new_york_are_read_from_csv() -> None:
     found = read_trace(DATA / "tlc/taxis_2019-03.csv", ReadOptions(zones=ZONES))
     assert found.metadata.format == "tlc-yellow"

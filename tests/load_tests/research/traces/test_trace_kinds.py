@@ -210,6 +210,7 @@ def test_trips_over_a_clock_change_keep_their_duration(start: int, seconds: int,
 OPTIONAL = ("on_scene_datetime", "trip_miles", "base_passenger_fare", "tips", "driver_pay")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("year", "kept"), [("0001", 0), ("1969", 0), ("1970", 1), ("2026", 1), ("2189", 1), ("2190", 0), ("9999", 0)]
 )
@@ -295,6 +296,7 @@ COLUMN_TYPES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "wanted", "kind"),
     [
@@ -536,6 +538,7 @@ TAXI = (
 )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("text", [CHICAGO, TAXI], ids=["chicago", "taxi"])
 @pytest.mark.parametrize(
     ("written", "cents"),

@@ -31,7 +31,7 @@ from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS
 from load_tests.research.traces.source import Format, ReadOptions
 from load_tests.research.traces.writing import sampled, write_trace
 from load_tests.research.traces.zones import read_zones
-from tests.sizes import costly
+from tests.sizes import costly, full_only
 from tests.support.trip_records import CENTROIDS, TRIP_1, TRIP_2, high_volume
 
 
@@ -150,7 +150,7 @@ def refusals(path: Path) -> list[str]:
     return []
 
 
-@pytest.mark.parametrize("method", [zipfile.ZIP_DEFLATED, zipfile.ZIP_BZIP2, zipfile.ZIP_LZMA])
+@pytest.mark.parametrize("method", [zipfile.ZIP_DEFLATED, *full_only(zipfile.ZIP_BZIP2, zipfile.ZIP_LZMA)])
 def test_a_damaged_archive_of_zones_is_refused_with_the_name_of_the_file(tmp_path: Path, method: int) -> None:
     path, _ = outline_file(tmp_path)
     archive = tmp_path / "damaged.zip"
@@ -347,6 +347,7 @@ def test_only_traces_are_overwritten(day_folder: Path, tmp_path: Path) -> None:
     assert (tmp_path / "letters/a.txt").read_text("utf-8") == "dear"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("known", FORMATS, ids=lambda known: known.name)
 @costly(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(content=st.binary(max_size=400), which=st.sampled_from(["x.parquet", "x.csv", "x.log", "x.log.gz", "about"]))

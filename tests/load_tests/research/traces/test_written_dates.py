@@ -42,6 +42,7 @@ def days_of(trace: Trace) -> list[Day]:
     return [time.timetuple()[:3] for time in trace.requests["request_time"].to_pylist()]
 
 
+@pytest.mark.sampled
 @each_city
 @pytest.mark.parametrize("notation", NOTATIONS)
 def test_exactly_the_days_of_the_calendar_are_kept(tmp_path: Path, city: str, notation: str) -> None:
@@ -72,6 +73,7 @@ def test_a_file_with_both_orders_is_read_in_the_more_frequent_one(tmp_path: Path
     assert "some have the day first and some the month" in next(iter(trace.tally.noted))
 
 
+@pytest.mark.sampled
 @each_city
 @pytest.mark.parametrize(
     ("notation", "options", "day", "has_advice"),
@@ -90,6 +92,7 @@ def test_an_unclear_order_is_named_and_can_be_stated(
     assert (days_of(read_trace(tmp_path / "out")), "--day-first" in done.output) == ([day], has_advice)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("command", ["convert", "sample"])
 @pytest.mark.parametrize(
     ("days", "options", "reason"),

@@ -69,6 +69,7 @@ def test_jobs_of_a_crowd_are_paired_with_their_closest_companions() -> None:
     assert len(found & closest) > 0.99 * len(closest)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("jobs", [500, 2_000, 4_000])
 def test_a_crowd_takes_work_in_proportion_to_its_jobs(jobs) -> None:
     travel = CountedTravel(1.3, (5.5,))

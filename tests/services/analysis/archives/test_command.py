@@ -117,6 +117,7 @@ def test_the_paris_sample_gives_the_figures_that_were_added_up_independently() -
 
 
 @needs_samples
+@pytest.mark.full
 def test_the_samples_of_couriers_give_their_hours() -> None:
     eats, wolt = reported(SAMPLES / "uber_eats_courier_lausanne.zip", SAMPLES / "wolt_courier.zip")["archives"]
     assert [round(eats["hours"][state], 1) for state in ("waiting", "en_route", "on_job")] == [471.8, 474.1, 666.5]

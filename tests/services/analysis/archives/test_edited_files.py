@@ -24,6 +24,7 @@ WHOLE = replace(read(generated_archive(5, 30)), files=[])
 PARIS = ZoneInfo("Europe/Paris")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("delimiter", ",;\t")
 @pytest.mark.parametrize("title", ["My data\n", "Data, May; by hand\n\n", ";;Data;;\n# a note\n", "sep=;\nFrom,To\n"])
 def test_titles_above_the_header_change_nothing(tmp_path: Path, title: str, delimiter: str) -> None:
@@ -38,6 +39,7 @@ def test_an_unknown_file_is_named_with_the_columns_below_its_title() -> None:
         read("My data\nday;colour\n1;red\n")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("second", ["with its header", "with a mark and other columns", "without its header"])
 @pytest.mark.parametrize("shares", [(0, 1, 0, 1), (0, 0.8, 0.2, 1), (0.2, 1, 0, 0.8), (0, 0.5, 0.5, 1)])
 def test_two_exports_in_one_file_count_once(second: str, shares: tuple[float, ...]) -> None:

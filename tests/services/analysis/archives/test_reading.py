@@ -165,6 +165,7 @@ def test_rides_as_a_passenger_are_not_work() -> None:
     assert (records.files[1].layout, records.files[1].columns) == (None, ("status", "request_timestamp_utc"))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("zone", "month", "day"), [("America/Chicago", 3, 13), ("Australia/Adelaide", 4, 2)])
 def test_pairs_of_utc_and_local_times_give_the_zone_across_a_change_of_clocks(zone: str, month: int, day: int) -> None:
     work = generated_work(1, 30, datetime(2021, month, day, 22, tzinfo=UTC), zone)
@@ -274,6 +275,7 @@ def test_the_paris_sample_gives_its_published_figures() -> None:
 
 
 @needs_samples
+@pytest.mark.full
 def test_the_other_samples_lose_no_row() -> None:
     eats, wolt = read(SAMPLES / "uber_eats_courier_lausanne.zip"), read(SAMPLES / "wolt_courier.zip")
     newer = read(SAMPLES / "08 - Driver Dispatches Offered and Accepted.csv")

@@ -17,15 +17,16 @@ from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery.restoring import restore
 from tests.dispatcher.market.reviews.helpers import contest, decide, decision_of
 from tests.services.analysis.tables.reading import written
+from tests.sizes import Size
 from tests.support.kit import Bench, intervention, stop
 
 MARKET = "busy"
 
 
 @pytest.fixture(scope="session")
-def busy_log() -> list[events_pb.Event]:
+def busy_log(size: Size) -> list[events_pb.Event]:
     """Return the log of a busy hour, in which an operator has intervened and a reviewer has decided."""
-    market = Bench.after(BusyMarket(couriers=40, jobs_an_hour=700, hours=0.6).run())
+    market = Bench.after(BusyMarket(couriers=size(15, 40), jobs_an_hour=size(200, 700), hours=0.6).run())
     waiting = queries.waiting_jobs(market.market)[0]
     market.do(intervention("cancel_job", waiting, operator_id="olu", reason="the shop has closed"))
     market.do(intervention("send_notice", "courier-1", operator_id="olu", reason="storm", notice="Stay safe"))

@@ -89,6 +89,7 @@ def refuse(patch: pytest.MonkeyPatch, bad_row: tuple, is_refused: Callable[[even
     patch.setattr(Rows, "add", with_bad_row)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("remainder", "bad_row"), list(enumerate(BAD_ROWS)))
 async def test_the_next_start_writes_the_rows_that_the_database_refused(
     pool, market, monkeypatch, remainder, bad_row
@@ -215,6 +216,7 @@ async def test_commands_are_served_while_readers_wait_for_the_tables(pool, marke
     assert await rows(pool, market) == await rows_without_a_crash(pool, market)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("standby", [False, True], ids=["restart", "standby"])
 @pytest.mark.parametrize("snapshot", [False, True], ids=["no snapshot", "snapshot ahead of the tables"])
 async def test_a_crash_during_the_catch_up_loses_no_row(pool, market, limit, standby, snapshot) -> None:

@@ -32,6 +32,7 @@ def read_after(monkeypatch) -> list[int]:
     return begins
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("cancelled", [False, True])
 async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, postgres, read_after, cancelled) -> None:
     market_id, bench = f"booked-{cancelled}", Bench()

@@ -373,6 +373,7 @@ async def is_erased(lives: Lives, answer: Erasure) -> None:
     assert PERSON not in queries.couriers(host.market)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("step", STEPS, ids=lambda step: step[1])
 async def test_an_interrupted_erasure_continues_by_itself_and_meanwhile_refuses_the_person(
     lives, monkeypatch, step
@@ -388,6 +389,7 @@ async def test_an_interrupted_erasure_continues_by_itself_and_meanwhile_refuses_
     await is_erased(lives, await under_way)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("step", STEPS, ids=lambda step: step[1])
 async def test_a_restart_completes_an_interrupted_erasure(lives, monkeypatch, step) -> None:
     host = await lives.begin()

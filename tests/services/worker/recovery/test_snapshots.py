@@ -48,6 +48,7 @@ DAMAGES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("which", ["latest", "all"])
 @pytest.mark.parametrize("change", DAMAGES.values(), ids=DAMAGES)
 async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, change: str, which: str) -> None:
@@ -111,6 +112,7 @@ async def test_measures_that_are_computed_again_lack_only_the_event_at_fault(poo
             assert host.failures.counts.total() == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "change", [*DAMAGES.values(), "measures = '\\x789c030000000001'"], ids=[*DAMAGES, "no measures"]
 )

@@ -42,6 +42,7 @@ async def hanging(dsn: str, statement: str, market_id: str, name: str = APPLICAT
     return connection
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("held", LOCKS)
 @pytest.mark.parametrize("how", ["free", "any epoch", "its epoch"])
 async def test_a_market_is_served_although_its_last_writer_hangs_in_a_statement(pool, postgres, held, how) -> None:

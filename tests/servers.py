@@ -1,0 +1,55 @@
+"""A real PostgreSQL and NATS for all tests of one worker: each market has a name of its own, or a database."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import AsyncIterator, Generator, Iterator
+from contextlib import ExitStack, nullcontext
+from unittest.mock import patch
+
+import asyncpg
+import pytest
+
+from dispatcher.log.store import open_pool
+from load_tests.load.processes.server import ServerProcess, data_directory
+from services.local.nats import LocalNats
+from services.local.postgres import SETTINGS, EmbeddedPostgres
+from tests.distribution import SYSTEM_TESTS
+from tests.support.hosting import running_nats, running_postgres
+from tests.support.one_process import one_process
+
+# A process takes half a second of CPU time to start; one solver is enough for the few jobs of a test.
+ServerProcess.common_flags = ("--solver-processes", "1")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Let only system tests and their fixtures start servers and pools of processes."""
+    with nullcontext() if item.path.is_relative_to(SYSTEM_TESTS) else one_process():
+        return (yield)
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[EmbeddedPostgres]:
+    """Yield a database that does not wait for the disk: its data need not survive a crash of the machine."""
+    folder = data_directory()
+    with ExitStack() as stack:
+        with patch.dict(SETTINGS, fsync="off"):
+            started = stack.enter_context(running_postgres(folder))
+        yield started
+    shutil.rmtree(folder)
+
+
+@pytest.fixture(scope="session")
+async def pool(postgres: EmbeddedPostgres) -> AsyncIterator[asyncpg.Pool]:
+    opened = await open_pool(postgres.dsn)
+    yield opened
+    # After a failed test, close() would wait for connections that are still in use.
+    opened.terminate()
+
+
+@pytest.fixture(scope="session")
+def nats(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalNats]:
+    """Yield a NATS server that all tests of a worker share, each with markets of its own."""
+    with running_nats(tmp_path_factory.mktemp("nats")) as started:
+        yield started
