@@ -43,10 +43,6 @@ ALLOWED = {
         "f'{market_id}-{after + 1:012d}-{last:012d}.log.gz'",
     ): "a file name whose ends have fixed widths",
     (
-        "dispatcher/market/rounds/decide.py",
-        "', '.join((round_.job_ids[job] for job in assignment.candidates.members(edge)))",
-    ): "part of a sentence",
-    (
         "load_tests/research/experiments/counterfactual.py",
         "', '.join((f\"{row['courier_id']} {row['difference_minor'] / unit:+.2f}\" for row in rows))",
     ): "part of a sentence",

@@ -59,6 +59,13 @@ def call_by(
     return commands.Identity(role, caller_id, method, (request_id,), digest)
 
 
+def in_queue(market: Market, zone: str) -> list[str]:
+    """Return the couriers in the queue of a zone, the first one first."""
+    places = (market.courier_view(courier_id).queue for courier_id in queries.couriers(market))
+    ranks = {place.courier_id: place.ranks[-1].rank for place in places if place.zone == zone}
+    return sorted(ranks, key=ranks.__getitem__)
+
+
 def intervention(kind: str, item_id: str, **fields: Any) -> Command:
     """Return an operator's command about a job or courier. ``fields``: of InterveneRequest, and of Command."""
     besides = {name: fields.pop(name) for name in ("identity", "live", "past") if name in fields}

@@ -64,10 +64,10 @@ class Devices:
         attempt = secrets.token_hex(16) if token.startswith(CODE) else ""
         return await self._session(token, SessionRequest(renew=token, attempt=attempt))
 
-    async def check(self, market_id: str, caller: Caller, *, anew: bool = False) -> None:
+    async def check(self, market_id: str, caller: Caller, *, ask_again: bool = False) -> None:
         """Raise NoCaller if a market has signed out the caller. While it does not respond, its last response holds.
 
-        ``market_id``: empty for the caller's first market. ``anew``: ask even if the last response is current.
+        ``market_id``: empty for the caller's first market. ``ask_again``: ask even if the last response is current.
         """
         own = self._markets_of(caller)
         market_id = market_id if market_id in own else min(own, default="")
@@ -75,7 +75,7 @@ class Devices:
             return
         key, now_s = (market_id, caller), time.monotonic()
         is_signed_out, asked_s = self._checked.get(key, (False, -FRESH_S))
-        if anew or now_s >= asked_s + FRESH_S:
+        if ask_again or now_s >= asked_s + FRESH_S:
             try:
                 async with asyncio.timeout(FRESH_S):
                     await self._ask(market_id, SessionRequest(check_caller=True), caller)

@@ -145,7 +145,7 @@ async def check_signed_in(request: web.Request) -> None:
     if (viewer := viewer_of(request)) is not None:
         try:
             # A page asks for its session as soon as the market has refused a call.
-            await _devices(request).check(market_named(request), viewer, anew=request.path == "/session")
+            await _devices(request).check(market_named(request), viewer, ask_again=request.path == "/session")
         except NoCaller as error:
             request[_CALLER] = error
 

@@ -13,7 +13,7 @@ from geo.travel.roads.model import Roads
 from gig.v1 import policy_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
-from tests.support.kit import HERE, Bench
+from tests.support.kit import HERE, Bench, in_queue
 from tests.support.zones import collection, square
 
 WEST, NEAR_WEST, EAST, NEAR_EAST = (40.75, -73.990), (40.7505, -73.989), (40.75, -73.960), (40.7505, -73.961)
@@ -70,7 +70,7 @@ class Airport(Bench):
         return self.do(Command(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64))))
 
     def line(self) -> list[str]:
-        return list(self.market.state.zone_queues.get("airport", ()))
+        return in_queue(self.market, "airport")
 
 
 def why(bench: Bench, courier_id: str, job_id: str = "job", roads: Roads | None = None) -> pb.ExplainNoOfferResponse:

@@ -7,8 +7,10 @@ from collections.abc import Sequence
 import numpy as np
 
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import Market
 from dispatcher.market.job_model.stops import key_of
 from dispatcher.market.rounds.plan_checks import Plan, PlanProblem
+from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from gig.v1 import types_pb2
 from gig.v1.job_pb2 import PlanStop
@@ -49,7 +51,8 @@ def reserving() -> Bench:
 
 def checked_plan(bench: Bench, courier_id: str, stops: Sequence[PlanStop]) -> Plan:
     """Return these stops with their ETAs, and the constraints that they break. They may belong to other jobs."""
-    state = bench.market.state
+    state = MarketState()
+    Market(state).apply(bench.log)
     courier = state.courier(courier_id)
     new = list(dict.fromkeys(stop.job_id for stop in stops if stop.job_id not in courier.job_ids))
     problem = PlanProblem.of(state, courier, new, PositionDelta.none(), bench.now)

@@ -33,7 +33,7 @@ from services.worker.streams.watches import JobWatches
 from services.worker.views.attention import rare_items
 from tests.sizes import costly
 from tests.support.broken import COURIERS, JOBS, ZONES, BrokenMarket, breaking, broken_market
-from tests.support.kit import spec
+from tests.support.kit import in_queue, spec
 
 OFFERED, QUEUED, EXPIRED = job_pb2.JOB_STATE_OFFERED, job_pb2.JOB_STATE_QUEUED, job_pb2.JOB_STATE_EXPIRED
 ALL_JOBS = {f"j{number}" for number in range(JOBS)}
@@ -170,12 +170,12 @@ async def test_work_that_keeps_failing_pauses_and_stops_no_other_work(pool, capl
                 market.clock.wait(0.25)
         assert 1 < market.host.failures.counts[loop] <= 4
         assert sum("incident" in message and "failed while" in message for message in caplog.messages) == 1
-        assert market.host.market.state.zone_queues.get("busy", ()) or queries.surge(market.host.market).cells.size
+        assert in_queue(market.host.market, "busy") or queries.surge(market.host.market).cells.size
         await market.round()
         assert market.jobs(OFFERED) == ALL_JOBS
         market.clock.wait(10)
         await market.tick()
-        assert market.host.market.state.zone_queues.get("busy", ())
+        assert in_queue(market.host.market, "busy")
         assert queries.surge(market.host.market).cells.size
 
 

@@ -21,7 +21,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from tests.support.kit import HERE, START, Bench
+from tests.support.kit import HERE, START, Bench, in_queue
 from tests.support.zones import collection, square
 
 QUEUE = collection(square(HERE[1] - 0.05, HERE[0] - 0.05, 0.1, name="airport", rule="queue"))
@@ -87,7 +87,7 @@ def test_couriers_in_a_queue_zone_are_found_without_any_call() -> None:
     bench.online()
     driver, phones = Driver(bench.market, bench.now), Phones(bench)
     step(driver, bench, phones)
-    assert list(bench.market.state.zone_queues.get("airport", ())) == ["bo"]
+    assert in_queue(bench.market, "airport") == ["bo"]
 
 
 def test_queues_are_the_same_after_a_reload() -> None:
@@ -100,7 +100,7 @@ def test_queues_are_the_same_after_a_reload() -> None:
     away = SimulatedPositions(lambda: bench.market, lambda _now_us: outside)
     for events in Driver(bench.market, bench.now).step(away, bench.now + SECOND):
         bench.take(events)
-    assert list(bench.market.state.zone_queues.get("airport", ())) == ["bo"]
+    assert in_queue(bench.market, "airport") == ["bo"]
 
 
 def test_surge_is_updated_without_a_round() -> None:
