@@ -24,7 +24,7 @@ def change_accepted(state: MarketState, event: Event) -> None:
     change = event.change_accepted.change
     _record(state, event, change)
     if change.state == ASKED:
-        state.push_due(micros(change.expire_time), Due.CHANGE, change.job_id)
+        state.due.push(micros(change.expire_time), Due.CHANGE, change.job_id)
 
 
 def change_answered(state: MarketState, event: Event) -> None:

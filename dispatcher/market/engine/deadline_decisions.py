@@ -68,7 +68,25 @@ def _job_expires(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) 
 
 
 def _period_ends(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
-    drafts.add(period_settled=_period_settled(state, courier_id, now_us))
+    """End a courier's pay period now, with the highest guarantee of all policies in force since it began."""
+    clock, courier = state.clocks[courier_id], state.couriers[courier_id]
+    engaged_us = clock.engaged_until(courier.state, now_us)
+    currency = state.policy.currency_code
+    line = floors.highest(
+        floors.engaged(policy.floor.engaged, engaged_us, clock.engaged_metres, clock.earned, currency)
+        for policy in state.policies_since(clock.period_policy)
+    )
+    settled = events_pb.PeriodSettled(
+        courier_id=courier_id,
+        start_time=timestamp(clock.period_start_us),
+        end_time=timestamp(now_us),
+        engaged=duration(engaged_us),
+        engaged_metres=clock.engaged_metres,
+        earned_minor_units=clock.earned,
+        top_up=line,
+        postings=ledger.top_up(courier_id, currency, line),
+    )
+    drafts.add(period_settled=settled)
 
 
 def _policy_comes_into_force(state: MarketState, _name: str, _now_us: int, drafts: Drafts) -> None:
@@ -97,7 +115,7 @@ _DECIDE: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = complete(
 
 
 def entry_of(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
-    """Return the entry that caused an event of ``check``: the kinds that it may have, and its name."""
+    """Return the entry that caused an event of ``decide_due``: the kinds that it may have, and its name."""
     match event.WhichOneof("body"):
         case "offer_answered":
             return frozenset({Due.OFFER}), event.offer_answered.offer_id
@@ -128,27 +146,3 @@ def entry_of(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
         case "policy_set":
             return frozenset({Due.POLICY}), "announced"
     return None
-
-
-def _period_settled(state: MarketState, courier_id: str, now_us: int) -> events_pb.PeriodSettled:
-    """Return the event that ends a courier's pay period now.
-
-    Use the highest guarantee of all policies in force since the period began.
-    """
-    clock, courier = state.clocks[courier_id], state.couriers[courier_id]
-    engaged_us = clock.engaged_until(courier.state, now_us)
-    currency = state.policy.currency_code
-    line = floors.highest(
-        floors.engaged(policy.floor.engaged, engaged_us, clock.engaged_metres, clock.earned, currency)
-        for policy in state.policies_since(clock.period_policy)
-    )
-    return events_pb.PeriodSettled(
-        courier_id=courier_id,
-        start_time=timestamp(clock.period_start_us),
-        end_time=timestamp(now_us),
-        engaged=duration(engaged_us),
-        engaged_metres=clock.engaged_metres,
-        earned_minor_units=clock.earned,
-        top_up=line,
-        postings=ledger.top_up(courier_id, currency, line),
-    )

@@ -141,11 +141,6 @@ class Market:
         """Return the market time of the last event that was applied, in microseconds."""
         return self.state.time_us
 
-    @property
-    def record_count(self) -> int:
-        """Return the number of jobs, couriers and requests in memory. The cost of a snapshot grows with it."""
-        return len(self.state.jobs) + len(self.state.couriers) + len(self.state.requests)
-
     def derived_id(self, *parts: str) -> str:
         """Return an identifier that depends on the market and these strings alone, and does not reveal them."""
         return derived_id(self.state.market_id, self.state.secret, *parts)

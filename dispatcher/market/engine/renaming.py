@@ -6,9 +6,11 @@ Only records that name the person change. The result equals the state of the rew
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
+from typing import Any
+
+from google.protobuf.message import Message
 
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, bodies_with, jobs_of
@@ -16,9 +18,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
-from ratings.book import RatingBook
 
-Value = TypeVar("Value")
 # Events that name a review by its id, beside those that contain the review.
 _OF_REVIEWS = known(
     frozenset({"review_statement_added", "review_claimed", "review_opinion_given"}),
@@ -96,78 +96,94 @@ def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
     ``touched``: the records that name them.
     """
     person = erased.person_id
+    # Records first: they are found by the keys that change afterwards.
+    for record in _messages_about(state, person, touched):
+        redacted(record, erased)
+    _rename_in_other_records(state, erased, touched)
+    _rename_keys(state, erased)
+    _rewrite_requests(state, touched)
+    for job_id in _ids_with_record(touched.jobs, state.jobs):
+        state.client_jobs.note(job_id)
+    state.series.rename(touched.series, erased)
+    state.access.rename(erased)
+    state.due.rename(person, erased.pseudonym)
+    state.former.forget_courier(person)
+    state.profiles.pop(person, None)
+
+
+def _messages_about(state: MarketState, person: str, touched: Touched) -> Iterator[Message]:
+    """Yield the messages in the state that may name the person."""
     for records, ids in (
         (state.jobs, touched.jobs),
         (state.offers, touched.offers),
         (state.reservation_offers, touched.offers),
         (state.reviews, touched.reviews),
     ):
-        for name in _ids_with_record(ids, records):
-            redacted(records[name], erased)
+        yield from (records[name] for name in _ids_with_record(ids, records))
+    for by_person in (
+        state.couriers,
+        state.nudges,
+        state.advice,
+        state.admissions,
+        state.found,
+        state.balances,
+        state.postponed_erasures,
+    ):
+        if person in by_person:
+            yield by_person[person]
+    yield from state.client_tariffs.get(person, ())
+    yield from state.adjustments.values()
+    if person in state.couriers:
+        yield from state.interrupted.values()
+    if state.announced is not None:
+        yield state.announced
+
+
+def _rename_in_other_records(state: MarketState, erased: Erased, touched: Touched) -> None:
+    """Rename the person in the records that are no messages."""
+    person = erased.person_id
     for review_id in touched.reviews & state.parties.keys():
         state.parties[review_id] = tuple(sorted(map(erased.renamed, state.parties[review_id])))
-    for job_id in _ids_with_record(touched.jobs, state.jobs):
-        state.client_jobs.note(job_id)
-    if person in state.own_limits:
-        state.own_limits[erased.pseudonym] = state.own_limits.pop(person)
-    if person in state.client_tariffs:
-        state.client_tariffs[erased.pseudonym] = [redacted(one, erased) for one in state.client_tariffs.pop(person)]
-    state.series.rename(touched.series, erased)
-    state.access.rename(erased)
-    state.profiles.pop(person, None)
-    _rename_closed_offers(state, erased, touched)
-    _rewrite_requests(state, touched)
-    _rename_courier(state, erased)
-    state.former.forget_courier(person)
-    _rename_accounts(state, erased, touched)
-    for book in (state.ratings_of_couriers, state.ratings_of_clients):
-        _rename_in_book(book, erased)
-    for couriers in state.exclusions.values():
-        if person in couriers:
-            _rename_key(couriers, erased)
-    if person in state.reserved:
-        _rename_key(state.reserved, erased)
-    zone = state.queue_zone_of.pop(person, None)
-    if zone is not None:
-        state.zone_queues[zone].rename(erased)
-        state.queue_zone_of[erased.pseudonym] = zone
-    if person in state.silent:
-        _rename_key(state.silent, erased)
+    for offer_id in _ids_with_record(touched.offers, state.closed_offers):
+        closed = state.closed_offers[offer_id]
+        closed.courier_id = erased.renamed(closed.courier_id)
+    for name in (person, *touched.accounts):
+        account = state.accounts.get(name)
+        if account is not None and account.change is not None:
+            state.accounts[name] = replace(account, change=redacted(copied(account.change), erased))
     for couriers_not_met in state.blocked.values():
         if person in couriers_not_met:
             couriers_not_met.remove(person)
             couriers_not_met.add(erased.pseudonym)
-    if person in state.blocked:
-        state.blocked[erased.pseudonym] = state.blocked.pop(person)
-    if person in state.admissions:
-        redacted(state.admissions[person], erased)
-        _rename_key(state.admissions, erased)
-    if person in state.balances:
-        state.balances[erased.pseudonym] = redacted(state.balances.pop(person), erased)
-    if person in state.postponed_erasures:
-        state.postponed_erasures[erased.pseudonym] = redacted(state.postponed_erasures.pop(person), erased)
-    for adjustment in state.adjustments.values():
-        redacted(adjustment, erased)
-    if state.announced is not None:
-        redacted(state.announced, erased)
-    state.due.rename(erased.person_id, erased.pseudonym)
+    if person in state.queue_zone_of:
+        state.zone_queues[state.queue_zone_of[person]].rename(erased)
+    if person in state.courier_index:
+        state.columns.ids[state.courier_index[person]] = erased.pseudonym
+        state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in state.interrupted.values())
 
 
-def renamed(by_person: Mapping[str, Value], erased: Erased) -> dict[str, Value]:
-    """Return a mapping in the same order, with the person's key renamed."""
-    return {erased.renamed(name): record for name, record in by_person.items()}
-
-
-def _rename_key(by_person: dict[str, Value], erased: Erased) -> None:
-    in_order = renamed(by_person, erased)
-    by_person.clear()
-    by_person.update(in_order)
-
-
-def _rename_closed_offers(state: MarketState, erased: Erased, touched: Touched) -> None:
-    for offer_id in _ids_with_record(touched.offers, state.closed_offers):
-        closed = state.closed_offers[offer_id]
-        closed.courier_id = erased.renamed(closed.courier_id)
+def _rename_keys(state: MarketState, erased: Erased) -> None:
+    """Rename the person wherever their id is a key. Keeping the order costs a copy, so do it only where it counts."""
+    person = erased.person_id
+    ordered: tuple[dict[str, Any], ...] = (
+        *(state.couriers, state.courier_index, state.clocks, state.admissions, state.reserved, state.silent),
+        *(state.nudges, state.last_nudges, state.advice, state.found),
+        *state.exclusions.values(),
+    )
+    for by_person in ordered:
+        if person in by_person:
+            in_order = {erased.renamed(name): record for name, record in by_person.items()}
+            by_person.clear()
+            by_person.update(in_order)
+    unordered: tuple[dict[str, Any], ...] = (
+        *(state.accounts, state.balances, state.postponed_erasures, state.queue_zone_of),
+        *(state.own_limits, state.client_tariffs, state.blocked),
+        *(state.ratings_of_couriers.rated, state.ratings_of_couriers.raters),
+        *(state.ratings_of_clients.rated, state.ratings_of_clients.raters),
+    )
+    for by_person in unordered:
+        if person in by_person:
+            by_person[erased.pseudonym] = by_person.pop(person)
 
 
 def _rewrite_requests(state: MarketState, touched: Touched) -> None:
@@ -181,46 +197,3 @@ def _rewrite_requests(state: MarketState, touched: Touched) -> None:
         else:
             request = events_pb.Request.FromString(rewritten.body)
             state.requests[request.call_key] = record._replace(request=request)
-
-
-def _rename_courier(state: MarketState, erased: Erased) -> None:
-    person = erased.person_id
-    number = state.courier_index.get(person)
-    if number is None:
-        return
-    redacted(state.couriers[person], erased)
-    state.couriers = renamed(state.couriers, erased)
-    state.clocks = renamed(state.clocks, erased)
-    state.courier_index = renamed(state.courier_index, erased)
-    state.interrupted = OrderedDict(
-        ((job_id, erased.renamed(courier_id)), redacted(row, erased))
-        for (job_id, courier_id), row in state.interrupted.items()
-    )
-    state.columns.ids[number] = erased.pseudonym
-    if person in state.nudges:
-        redacted(state.nudges[person], erased)
-        state.nudges = renamed(state.nudges, erased)
-    if person in state.advice:
-        redacted(state.advice[person], erased)
-        state.advice = renamed(state.advice, erased)
-    if person in state.last_nudges:
-        state.last_nudges = renamed(state.last_nudges, erased)
-
-
-def _rename_accounts(state: MarketState, erased: Erased, touched: Touched) -> None:
-    for name in (erased.person_id, *touched.accounts):
-        account = state.accounts.get(name)
-        if account is not None and account.change is not None:
-            state.accounts[name] = replace(account, change=redacted(copied(account.change), erased))
-    if erased.person_id in state.accounts:
-        state.accounts[erased.pseudonym] = state.accounts.pop(erased.person_id)
-    if erased.person_id in state.found:
-        redacted(state.found[erased.person_id], erased)
-        state.found = renamed(state.found, erased)
-
-
-def _rename_in_book(book: RatingBook, erased: Erased) -> None:
-    if erased.person_id in book.rated:
-        book.rated[erased.pseudonym] = book.rated.pop(erased.person_id)
-    if erased.person_id in book.raters:
-        book.raters[erased.pseudonym] = book.raters.pop(erased.person_id)

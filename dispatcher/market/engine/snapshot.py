@@ -52,9 +52,14 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         profiles=state.profiles.values(),
         last_job_number=state.last_job_number,
         series=state.series.by_id.values(),
+        surge=surge.save(state.surge),
+        surge_time=timestamp(state.surge.time_us),
+        surge_sequence=state.surge.sequence,
+        departed=[pb.DepartedCourier(courier_number=number, cell=cell) for number, cell in state.departed.items()],
+        delays=_saved_delays(state.delays),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
-    for save_part in (_save_jobs, _save_couriers, _save_people, _save_surge, _save_delays, _save_learned):
+    for save_part in (_save_jobs, _save_couriers, _save_people, _save_learned):
         save_part(state, saved)
     return saved
 
@@ -144,24 +149,13 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
         saved.erasures.add(pseudonym=pseudonym, events=events, time=timestamp(at_us))
 
 
-def _save_surge(state: MarketState, saved: pb.MarketSnapshot) -> None:
-    saved.surge.CopyFrom(surge.save(state.surge))
-    saved.surge_time.CopyFrom(timestamp(state.surge.time_us))
-    saved.surge_sequence = state.surge.sequence
-    for number, cell in state.departed.items():
-        saved.departed.add(courier_number=number, cell=cell)
-
-
-def _save_delays(state: MarketState, saved: pb.MarketSnapshot) -> None:
-    delays = state.delays
-    saved.delays.CopyFrom(
-        pb.StopDelays(
-            legs=delays.legs,
-            spare_s2=delays.spare_s2,
-            added_s=delays.added_s,
-            as_of=timestamp(delays.as_of_us),
-            spare_s={stop.job_id: stop.spare_s for stops in delays.stops.values() for stop in stops},
-        )
+def _saved_delays(delays: StopDelays) -> pb.StopDelays:
+    return pb.StopDelays(
+        legs=delays.legs,
+        spare_s2=delays.spare_s2,
+        added_s=delays.added_s,
+        as_of=timestamp(delays.as_of_us),
+        spare_s={stop.job_id: stop.spare_s for stops in delays.stops.values() for stop in stops},
     )
 
 
@@ -179,6 +173,7 @@ def _save_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
 
 def restore(saved: pb.MarketSnapshot) -> MarketState:
     """Return the saved state."""
+    delays = saved.delays
     state = MarketState(
         roads_digest=saved.roads_digest,
         market_id=saved.market_id,
@@ -188,7 +183,7 @@ def restore(saved: pb.MarketSnapshot) -> MarketState:
         policy=saved.policy,
         earlier_policies=list(saved.earlier_policies),
         time_zone_rules=saved.time_zone_rules,
-        delays=_restored_delays(saved),
+        delays=StopDelays(list(delays.legs), list(delays.spare_s2), list(delays.added_s), micros(delays.as_of)),
         zones=zones_of_log(saved.zones_geojson),
         zones_geojson=saved.zones_geojson,
         zones_sequence=saved.zones_sequence,
@@ -205,28 +200,10 @@ def restore(saved: pb.MarketSnapshot) -> MarketState:
     )
     state.renew_travel()
     state.outages.extend((micros(row.start), micros(row.end)) for row in saved.outages)
-    for restore_part in (
-        _restore_learned,
-        _restore_jobs,
-        _restore_couriers,
-        _restore_people,
-        _restore_due,
-    ):
+    for restore_part in (_restore_learned, _restore_jobs, _restore_couriers, _restore_people):
         restore_part(state, saved)
+    _restore_due(state)
     return state
-
-
-def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
-    """Return the delays without the open stops, or those of a new market if the snapshot has none."""
-    delays = saved.delays
-    if not saved.HasField("delays"):
-        return StopDelays(as_of_us=micros(saved.time))
-    return StopDelays(
-        list(delays.legs),
-        list(delays.spare_s2),
-        list(delays.added_s),
-        micros(delays.as_of),
-    )
 
 
 def _restore_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
@@ -314,22 +291,22 @@ def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.erasures = OrderedDict((row.pseudonym, (row.events, micros(row.time))) for row in saved.erasures)
 
 
-def _restore_due(state: MarketState, _saved: pb.MarketSnapshot) -> None:
+def _restore_due(state: MarketState) -> None:
     """Compute the deadlines, which follow from the rest of the state."""
     for person_id in state.found:
-        state.push_due(state.time_us, Due.STANDING, person_id)
+        state.due.push(state.time_us, Due.STANDING, person_id)
     if state.announced is not None:
-        state.push_due(micros(state.announced.effective_time), Due.POLICY, "announced")
+        state.due.push(micros(state.announced.effective_time), Due.POLICY, "announced")
     for courier_id, admission in state.admissions.items():
         notice_us = next_notice_us(admission)
         if notice_us is not None:
-            state.push_due(notice_us, Due.DOCUMENT, courier_id)
+            state.due.push(notice_us, Due.DOCUMENT, courier_id)
     for courier_id in state.couriers:
         end_us = state.period_end(courier_id)
         if end_us is not None:
-            state.push_due(end_us, Due.PERIOD, courier_id)
+            state.due.push(end_us, Due.PERIOD, courier_id)
     for offer in state.offers.values():
-        state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
+        state.due.push(micros(offer.expire_time), Due.OFFER, offer.offer_id)
     for job_id in state.queue:
         if state.jobs[job_id].state == lifecycle.QUEUED:
             state.push_wait_limit(state.jobs[job_id])
@@ -337,10 +314,10 @@ def _restore_due(state: MarketState, _saved: pb.MarketSnapshot) -> None:
         push_series(state, series)
     for job in state.jobs.values():
         if job.state == lifecycle.SCHEDULED:
-            state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+            state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
             if job.reservation.HasField("next_time"):
-                state.push_due(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
+                state.due.push(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
         elif job.state == lifecycle.QUOTED:
-            state.push_due(micros(job.quote_expire_time), Due.QUOTE, job.job_id)
+            state.due.push(micros(job.quote_expire_time), Due.QUOTE, job.job_id)
         elif job.change.state == ASKED:
-            state.push_due(micros(job.change.expire_time), Due.CHANGE, job.job_id)
+            state.due.push(micros(job.change.expire_time), Due.CHANGE, job.job_id)

@@ -48,7 +48,7 @@ ARRIVED, FAILED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_FAI
 
 def job_quoted(state: MarketState, event: Event) -> None:
     job = enter_job(state, event, event.job_quoted.job)
-    state.push_due(micros(job.quote_expire_time), Due.QUOTE, job.job_id)
+    state.due.push(micros(job.quote_expire_time), Due.QUOTE, job.job_id)
 
 
 def job_placed(state: MarketState, event: Event) -> None:
@@ -59,8 +59,8 @@ def job_placed(state: MarketState, event: Event) -> None:
 def _begin_to_wait(state: MarketState, job: job_pb.Job, event: Event) -> None:
     if job.state == lifecycle.SCHEDULED:
         if job.reservation.HasField("next_time"):
-            state.push_due(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
-        state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+            state.due.push(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
+        state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
     else:
         enqueue(state, job, event)
 
@@ -182,7 +182,7 @@ def ready_reported(state: MarketState, event: Event) -> None:
     if job.job_id in state.queue:
         return_to_queue(state, job)
     elif job.state == lifecycle.SCHEDULED:
-        state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+        state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
     elif job.state in lifecycle.HELD:
         if micros(job.announced_pickup_time) < micros(job.ready_time):  # a courier who comes by then is not late
             job.announced_pickup_time.CopyFrom(job.ready_time)

@@ -132,7 +132,7 @@ def _reschedule_jobs(state: MarketState, before: policy_pb.MatchingPolicy) -> No
         if has_changed and not job.reservation.courier_id:
             reschedule(state, job)
         else:
-            state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+            state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
 
 
 def _agreed_policies(state: MarketState) -> list[policy_pb.Policy]:
@@ -182,4 +182,4 @@ def policy_announced(state: MarketState, event: Event) -> None:
         effective_time=body.effective_time,
         operator_id=body.operator_id,
     )
-    state.push_due(micros(body.effective_time), Due.POLICY, "announced")
+    state.due.push(micros(body.effective_time), Due.POLICY, "announced")

@@ -84,7 +84,7 @@ def _push_notice(state: MarketState, courier_id: str) -> None:
     """Schedule the courier's next notice about documents that expire."""
     at_us = next_notice_us(state.admissions[courier_id])
     if at_us is not None:
-        state.push_due(at_us, Due.DOCUMENT, courier_id)
+        state.due.push(at_us, Due.DOCUMENT, courier_id)
 
 
 def profile_set(state: MarketState, event: Event) -> None:

@@ -42,7 +42,7 @@ def round_settled(state: MarketState, event: Event) -> None:
 def offer_made(state: MarketState, event: Event) -> None:
     offer = event.offer_made.offer
     state.offers[offer.offer_id] = offer
-    state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
+    state.due.push(micros(offer.expire_time), Due.OFFER, offer.offer_id)
     for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)
         job.offers_made += 1

@@ -21,4 +21,4 @@ def push_series(state: MarketState, series: series_pb.JobSeries) -> None:
     """Schedule the next job of a series, if there is one."""
     at_us = place_us(series, state.policy)
     if at_us is not None:
-        state.push_due(at_us, Due.SERIES, series.series_id)
+        state.due.push(at_us, Due.SERIES, series.series_id)

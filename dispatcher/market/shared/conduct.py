@@ -62,4 +62,4 @@ def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
         state.found.pop(person_id, None)
     else:
         state.found[person_id] = found
-        state.push_due(state.time_us, Due.STANDING, person_id)
+        state.due.push(state.time_us, Due.STANDING, person_id)

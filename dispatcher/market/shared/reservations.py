@@ -69,7 +69,7 @@ def set_next(state: MarketState, job: job_pb.Job, at_us: int | None) -> None:
         job.reservation.ClearField("next_time")
         return
     set_time(job.reservation.next_time, at_us)
-    state.push_due(at_us, Due.RESERVATION, job.job_id)
+    state.due.push(at_us, Due.RESERVATION, job.job_id)
 
 
 def hold(state: MarketState, job: job_pb.Job) -> None:
@@ -83,14 +83,14 @@ def reopen(state: MarketState, job: job_pb.Job) -> None:
     drop(state, job)
     job.reservation.state = OPEN
     set_next(state, job, next_look_us(state.policy, job, state.time_us))
-    state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+    state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
 
 
 def reschedule(state: MarketState, job: job_pb.Job) -> None:
     """Plan the next steps of a scheduled job that is not reserved or offered, after a new time or policy."""
     if next_look_us(state.policy, job, state.time_us) is None:
         drop(state, job)
-        state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+        state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
     else:
         reopen(state, job)
 

@@ -234,7 +234,7 @@ def push_period(state: MarketState, courier_id: str) -> None:
     """Schedule the end of a courier's open pay period."""
     end_us = state.period_end(courier_id)
     if end_us is not None:
-        state.push_due(end_us, Due.PERIOD, courier_id)
+        state.due.push(end_us, Due.PERIOD, courier_id)
 
 
 def exclude_courier(state: MarketState, job_id: str, courier_id: str) -> None:

@@ -56,7 +56,7 @@ class DueEntries:
     _count: int = 0
 
     def push(self, at_us: int, kind: Due, name: str) -> None:
-        """Add an entry."""
+        """Add an entry. ``name``: the id of its subject."""
         self._count += 1
         heapq.heappush(self._rows, (at_us, kind, self._count if kind in _BY_ENTRY else 0, name))
 

@@ -354,10 +354,6 @@ class MarketState:
         """Return the ratings of couriers if the person was ever online, otherwise the ratings of clients."""
         return self.ratings_of_couriers if person_id in self.courier_index else self.ratings_of_clients
 
-    def push_due(self, at_us: int, kind: Due, name: str) -> None:
-        """Add a deadline. ``name``: the id of its subject."""
-        self.due.push(at_us, kind, name)
-
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
         """Return the market time of the next deadline, or None. A deadline whose check fails counts as current."""
         return self.due.next_us(self._may_be_current, skip)
@@ -437,7 +433,7 @@ class MarketState:
     def push_wait_limit(self, job: job_pb.Job) -> None:
         """Add the deadline at which a queued job expires, if it has one."""
         if (at_us := self.wait_limit(job)) != NEVER:
-            self.push_due(at_us, Due.WAIT, job.job_id)
+            self.due.push(at_us, Due.WAIT, job.job_id)
 
     def period_end(self, courier_id: str) -> int | None:
         """Return when the courier's open pay period ends, market time in microseconds; None without one."""
