@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import AsyncIterator, Generator, Iterator
-from contextlib import ExitStack, nullcontext
-from unittest.mock import patch
+from contextlib import nullcontext
 
 import asyncpg
 import pytest
@@ -13,7 +12,7 @@ import pytest
 from dispatcher.log.store import open_pool
 from load_tests.load.processes.server import ServerProcess, data_directory
 from services.local.nats import LocalNats
-from services.local.postgres import SETTINGS, EmbeddedPostgres
+from services.local.postgres import EmbeddedPostgres
 from tests.distribution import SYSTEM_TESTS
 from tests.support.hosting import running_nats, running_postgres
 from tests.support.one_process import one_process
@@ -31,11 +30,8 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
 
 @pytest.fixture(scope="session")
 def postgres() -> Iterator[EmbeddedPostgres]:
-    """Yield a database that does not wait for the disk: its data need not survive a crash of the machine."""
     folder = data_directory()
-    with ExitStack() as stack:
-        with patch.dict(SETTINGS, fsync="off"):
-            started = stack.enter_context(running_postgres(folder))
+    with running_postgres(folder) as started:
         yield started
     shutil.rmtree(folder)
 

@@ -62,7 +62,7 @@ def call_by(
 def in_queue(market: Market, zone: str) -> list[str]:
     """Return the couriers in the queue of a zone, the first one first."""
     places = (market.courier_view(courier_id).queue for courier_id in queries.couriers(market))
-    ranks = {place.courier_id: place.ranks[-1].rank for place in places if place.zone == zone}
+    ranks = {place.courier_id: place.ranks[-1].ahead for place in places if place.zone == zone}
     return sorted(ranks, key=ranks.__getitem__)
 
 

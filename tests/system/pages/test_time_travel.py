@@ -57,8 +57,8 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
 async def test_the_past_is_for_operators_and_begins_with_the_market(demo: DemoServer) -> None:
     async with aiohttp.ClientSession() as session:
         for role, time, code in (
-            ("courier", "1970-01-01T00:00:00Z", "permission_denied"),
-            ("operator", "1970-01-01T00:00:00Z", "not_found"),
+            ("courier", "2001-01-01T00:00:00Z", "permission_denied"),
+            ("operator", "2001-01-01T00:00:00Z", "not_found"),
             ("operator", "noon", "invalid_argument"),
         ):
             headers = {"Authorization": f"Bearer {demo.process.wallet.token(role, 'ann')}"}
