@@ -26,6 +26,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2
+from gig.v1.page_service_pb2 import ReplayPictureRequest
 from services.calls.caller import REPRESENTATIVE, ROLES, bearer
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
@@ -158,6 +159,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "AccessService/InvitePerson": access_pb.InvitePersonRequest(
             request_id="cross", operator_id=person, person_id="guest", roles=["client"]
         ),
+        "PageService/ReplayPicture": ReplayPictureRequest(time={"seconds": 2**32}),
         "AccessService/ListDevices": access_pb.ListDevicesRequest(person_id=person),
         "AccessService/SignOut": access_pb.SignOutRequest(request_id="cross", operator_id=person, person_id="guest"),
         "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
