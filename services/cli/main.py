@@ -94,7 +94,7 @@ COMMANDS = {
     "month": ("services.cli.operate.months:month_app", "Show, export or settle a month."),
     "invite": ("services.cli.operate.invite:invite", "Print a link and a QR code that sign one device in."),
     "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
-    "travel": ("services.cli.data.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
+    "travel": ("services.cli.data.travel:travel_app", "Fit travel times, and prepare road networks."),
     "zones": ("services.cli.operate.zones:zones_app", "Check and repair zone documents."),
 }
 # The list of commands, grouped by who needs them. Commands of other packages follow under OTHER_READERS.

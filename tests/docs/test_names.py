@@ -11,6 +11,8 @@ from typing import Any, get_args
 
 import pytest
 from google.protobuf.descriptor import Descriptor
+from google.protobuf.json_format import Parse
+from google.protobuf.message_factory import GetMessageClass
 from pydantic import BaseModel
 from typer.main import get_command
 
@@ -32,6 +34,7 @@ PAGES = sorted(
 
 COMMAND = re.compile(r"(?<![\w/-])(?:\.venv/bin/)?gig (?!import )([^`|>)\n#]*)")
 METHOD = re.compile(r"\b[A-Z]\w+Service/\w+")
+CALL = re.compile(r"gig call (\w+/\w+) [^'\n]*'([^']*)'")
 CAMEL_CASE = re.compile(r"`((?:[A-Z][a-z]+){2,})`")
 DOTTED = re.compile(r"`\[*([a-z_]+(?:\.[a-z_]+)+)[]` ]")
 TOML = re.compile(r"^```toml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -130,6 +133,13 @@ def unknown_policy_keys(text: str) -> list[str]:
 def test_the_pages_name_only_what_exists(unknown: Callable[[str], list[str]]) -> None:
     found = {page: unknown((ROOT / page).read_text("utf-8")) for page in PAGES}
     assert {page: names for page, names in found.items() if names} == {}
+
+
+def test_every_example_of_gig_call_fits_its_request() -> None:
+    calls = [call for page in PAGES for call in CALL.findall((ROOT / page).read_text("utf-8").replace("\\\n", " "))]
+    assert len(calls) >= 5
+    for path, request in calls:
+        Parse(request, GetMessageClass(METHODS[path].input_type)())
 
 
 def test_every_example_of_a_policy_loads() -> None:
