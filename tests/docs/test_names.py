@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, get_args
 
 import pytest
-from google.protobuf.descriptor import Descriptor
 from google.protobuf.json_format import Parse
 from google.protobuf.message_factory import GetMessageClass
 from pydantic import BaseModel
@@ -95,7 +94,7 @@ def unknown_methods(text: str) -> list[str]:
 
 
 def is_policy_key(key: str) -> bool:
-    message: Descriptor | None = Policy.DESCRIPTOR
+    message: Any = Policy.DESCRIPTOR
     for name in key.split("."):
         if message is None or name not in message.fields_by_name:
             return False
