@@ -6,7 +6,6 @@ import asyncio
 import json
 import signal
 import socket
-from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Annotated
@@ -17,16 +16,11 @@ from rich.console import Console
 
 from load_tests.load.demo.demonstration import WATCHABLE_SPEED, DemoResult, DemoSettings
 from load_tests.load.demo.screen import Screen, print_summary, summary_of
-from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.server import ServerFailed, ServerProcess, city_flags
-from load_tests.research.cities.cargo import CargoCity
 from load_tests.research.cities.city import City, GeneratedCity
-from load_tests.research.traces.cargo import read_instance
-from load_tests.research.traces.errors import exit_on_trace_error
 from load_tests.research.traces.manhattan_data import data_folder
 from services.cli import options
 from services.cli.failures import FAILED, INTERRUPTED, fail
-from services.cli.server.token import Key, issuer_of
 from services.client import CallError
 from services.runtime.settings import Settings, resolve
 
@@ -52,49 +46,32 @@ def _new_server(folder: Path, city: City, policy: str, speed: float, http_addres
 # The speed and the wall-clock seconds of 90 market minutes: for scripts, and for people who look at the pages.
 QUICK, WATCHABLE = (90.0, 60.0), (WATCHABLE_SPEED, 540.0)
 
-Seconds = Annotated[
-    float | None,
-    typer.Option(min=1, help="Length in wall-clock seconds.", show_default="60; a trace runs to its end"),
-]
-Couriers = Annotated[
-    int | None, typer.Option(min=1, max=20000, help="Number of couriers.", show_default="420, or as in the trace")
-]
-JobsPerMinute = Annotated[
-    float, typer.Option(min=0.1, help="Requests per market minute; a trace has its own requests.")
-]
+Seconds = Annotated[float | None, typer.Option(min=1, help="Length in wall-clock seconds.", show_default="60")]
+Couriers = Annotated[int, typer.Option(min=1, max=20000, help="Number of couriers.")]
+JobsPerMinute = Annotated[float, typer.Option(min=0.1, help="Requests per market minute.")]
 Speed = Annotated[
     float | None,
     typer.Option(min=0.1, max=600, help="Market seconds per wall-clock second.", show_default="90"),
 ]
 Seed = Annotated[int, typer.Option(help="Random seed of the city and its people.")]
-Target = Annotated[
-    str | None,
-    typer.Option(help="host:port of a running server, with its own clock and policy.", show_default="a new server"),
-]
 HttpAddress = Annotated[
     str | None,
     typer.Option(help="Address of the web pages and metrics.", show_default="127.0.0.1:9464, or a free port"),
 ]
-Trace = Annotated[
-    Path | None, typer.Option(help="A recorded day to play: a Cargo .instance file.", show_default="Manhattan")
-]
 PolicyName = Annotated[
     str | None,
-    typer.Option("--policy", help="Policy of a new server: a preset or a TOML file.", show_default="the city's"),
+    typer.Option("--policy", help="Policy of the market: a preset or a TOML file.", show_default="the city's"),
 ]
 DataDir = Annotated[Path | None, typer.Option(help="Folder for the log.", show_default="demo in the setting data_dir")]
 
 
 def demo(
     seconds: Seconds = None,
-    couriers: Couriers = None,
+    couriers: Couriers = 420,
     jobs_per_minute: JobsPerMinute = 20.0,
     speed: Speed = None,
     seed: Seed = 7,
-    target: Target = None,
-    key: Key = None,
     http_address: HttpAddress = None,
-    trace: Trace = None,
     policy: PolicyName = None,
     data_dir: DataDir = None,
     as_json: options.Json = False,
@@ -108,28 +85,23 @@ def demo(
     pages. With a preset as policy, couriers get at least 6 wall-clock seconds to answer an offer.
     """
     console = Console(stderr=as_json)
-    is_watched = console.is_terminal and not (speed or seconds or trace or target)
+    is_watched = console.is_terminal and not (speed or seconds)
     usual_speed, usual_seconds = WATCHABLE if is_watched else QUICK
-    speed, seconds = speed or usual_speed, seconds or (None if trace else usual_seconds)
-    with exit_on_trace_error():
-        city, plan = _city_and_plan(trace, seconds, couriers, jobs_per_minute, seed)
-        # A new server has its own key for development.
-        wallet = None if target is None else Wallet(issuer_of(key, resolve({"data_dir": data_dir})))
-    plan = replace(plan, governs=target is None and trace is None, alone=target is None)
-    screen = Screen(console, city, plan)
+    speed, seconds = speed or usual_speed, seconds or usual_seconds
+    rng = np.random.default_rng(seed)
+    city = _manhattan(rng) or GeneratedCity(rng)
+    screen = Screen(console, city, DemoSettings(seconds, couriers, jobs_per_minute, seed, governs=True))
     folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
-    server = None
-    if wallet is None:
-        server = _new_server(folder, city, policy or city.policy, speed, http_address or _free_http_address())
+    server = _new_server(folder, city, policy or city.policy, speed, http_address or _free_http_address())
     try:
-        result = asyncio.run(_play(screen, server, target, wallet))
+        result = asyncio.run(_play(screen, server))
     except (ServerFailed, OSError) as error:
         fail(str(error), FAILED)
     except CallError as error:
-        fail(f"{target or 'the server'} responded with {error.code.name}: {error}", FAILED)
+        fail(f"the server responded with {error.code.name}: {error}", FAILED)
     if result is None:
         fail("interrupted before the start", INTERRUPTED)
-    summary = summary_of(result, city) | {"data_dir": str(folder) if server is not None else None}
+    summary = summary_of(result, city) | {"data_dir": str(folder)}
     if as_json:
         print(json.dumps(summary))
     else:
@@ -138,10 +110,8 @@ def demo(
         raise typer.Exit(FAILED)
 
 
-async def _play(
-    screen: Screen, server: ServerProcess | None, target: str | None, wallet: Wallet | None
-) -> DemoResult | None:
-    """Run the demonstration on a new server, or on the target. Returns None if interrupted before the start."""
+async def _play(screen: Screen, server: ServerProcess) -> DemoResult | None:
+    """Start the server, and run the demonstration on it. Returns None if interrupted before the start."""
     stop = asyncio.Event()
 
     def end_early() -> None:
@@ -151,9 +121,6 @@ async def _play(
 
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, end_early)
-    if server is None:
-        assert target is not None and wallet is not None, "either a new server or a target"  # noqa: PT018
-        return await screen.play(target, wallet, stop)
     with screen.console.status("Starting a server with an embedded PostgreSQL"):
         await server.start()
     try:
@@ -173,17 +140,6 @@ def _free_http_address() -> str:
         except OSError:
             return f"{host}:0"
     return usual
-
-
-def _city_and_plan(
-    trace: Path | None, seconds: float | None, couriers: int | None, jobs_per_minute: float, seed: int
-) -> tuple[City, DemoSettings]:
-    rng = np.random.default_rng(seed)
-    if trace is not None:
-        cargo = CargoCity(read_instance(trace))
-        return cargo, DemoSettings(seconds, min(couriers or cargo.couriers, cargo.couriers), 0.0, seed, bicycles=False)
-    city = _manhattan(rng) or GeneratedCity(rng)
-    return city, DemoSettings(seconds, couriers or 420, jobs_per_minute, seed, bicycles=True)
 
 
 def _manhattan(rng: np.random.Generator) -> City | None:

@@ -18,7 +18,7 @@ from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.people_service_pb2 import SetProfileRequest
-from load_tests.load.people.audit import LIVE_STATES, AckLog, JobAudit, counts
+from load_tests.load.people.audit import AckLog, JobAudit, counts
 from load_tests.load.people.feedback import Feedback
 from load_tests.load.people.run_context import CourierTally, Habits, RunContext
 from load_tests.load.people.scenario import LoadScenario, Shift
@@ -68,9 +68,7 @@ class PickupDelays:
 VIEW_EVERY_S = 0.5
 # Seconds to wait for responses to open calls at the end, and after an interruption.
 SETTLE_LIMIT_S, INTERRUPTED_LIMIT_S = 10.0, 2.0
-# The market seconds that jobs get to end after the last request of a recorded trace.
-TRACE_TAIL_S = 1800.0
-# Share of couriers on bicycles in a city with deliveries.
+# Share of couriers on bicycles.
 BICYCLE_SHARE = 0.2
 # Share of couriers whose shift ends before the demonstration does.
 LEAVE_SHARE = 0.15
@@ -93,30 +91,25 @@ Watcher = Callable[[oversight_pb.MarketView, float], None]
 class DemoSettings:
     """The settings of a demonstration.
 
-    ``seconds``: wall-clock length; None plays recorded demand to its end. ``bicycles``: some couriers ride bicycles.
-    ``governs``: whether to change the policy halfway and end some shifts early; only for a server that nothing else
-    uses. ``alone``: whether the demonstration is the market's only traffic.
+    ``seconds``: wall-clock length. ``governs``: whether to change the policy halfway and end some shifts early.
     """
 
-    seconds: float | None
+    seconds: float
     couriers: int
     jobs_per_minute: float
     seed: int
-    bicycles: bool
     governs: bool = False
-    alone: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class DemoResult:
     """The results of a demonstration, as of ``market``, the last view that was shown.
 
-    ``placed``: the number of jobs. ``states``: job counts by state, plus ``lost`` and ``doubled`` according to the
-    acknowledgement log. ``feedback_refused``: refused ratings, tips, contests and reviews, counted by error message.
+    ``states``: job counts by state, plus ``lost`` and ``doubled`` according to the acknowledgement log.
+    ``feedback_refused``: refused ratings, tips, contests and reviews, counted by error message.
     """
 
     market: oversight_pb.MarketView
-    placed: int
     states: dict[str, int]
     delays: PickupDelays
     acks: AckLog
@@ -168,7 +161,7 @@ class Demonstration:
             rng = np.random.default_rng(seed)
             load.begin(run, self._shifts(rng), rng, jobs_per_minute=self._plan.jobs_per_minute)
             others = self._show(), feedback.decide_reviews(), self._change_pay(), self._show_links()
-            await load.run_until(self._end(stop), *others)
+            await load.run_until(_stopped(stop, self._plan.seconds), *others)
             await load.stop_placing(INTERRUPTED_LIMIT_S if stop.is_set() else SETTLE_LIMIT_S)
             return await self._result(stop, feedback)
         finally:
@@ -181,18 +174,14 @@ class Demonstration:
         market = await load.view()
         market_s, tally = load.clock.seconds(), copy(load.run.tally)
         self._watch(market, 1.0)
-        audit, delays = JobAudit(load.run.acks, market), PickupDelays()
+        audit, delays = JobAudit(load.run.acks), PickupDelays()
         async for job in load.listed_jobs():
             audit.add(job)
             delays.add(job)
-        placed, states = len(load.run.acks.placed), audit.counts()
-        if self._plan.alone:
-            # The view also counts jobs whose clients got no response.
-            placed = market.jobs_placed
-            states = {name: states[name] for name in ("lost", "doubled")} | counts(market.jobs)
-        return DemoResult(
-            market, placed, states, delays, load.run.acks, tally, market_s, stop.is_set(), feedback.failures
-        )
+        # The view also counts jobs whose clients got no response.
+        audited = audit.counts()
+        states = {name: audited[name] for name in ("lost", "doubled")} | counts(market.jobs)
+        return DemoResult(market, states, delays, load.run.acks, tally, market_s, stop.is_set(), feedback.failures)
 
     async def _name(self, role: str, person_id: str) -> None:
         """Give a person a name that nobody takes for a real one: rider-7 becomes Rider 7."""
@@ -242,7 +231,7 @@ class Demonstration:
     async def _change_pay(self) -> None:
         """Change the tariffs halfway through the demonstration."""
         plan, clock = self._plan, self._load.clock
-        if not plan.governs or plan.seconds is None:
+        if not plan.governs:
             return
         await clock.sleep_until(plan.seconds * clock.speed / 2)
         operator = self._load.people.operator()
@@ -258,35 +247,21 @@ class Demonstration:
         leaving = np.random.default_rng([plan.seed, 2_000_000])
         shifts = []
         for index, home in enumerate(self._city.homes(rng, plan.couriers)):
-            bicycle = plan.bicycles and rng.random() < BICYCLE_SHARE
+            bicycle = rng.random() < BICYCLE_SHARE
             vehicle = types_pb.VEHICLE_TYPE_BICYCLE if bicycle else types_pb.VEHICLE_TYPE_CAR
             leaves_s = None
-            if plan.governs and plan.seconds is not None and leaving.random() < LEAVE_SHARE:
+            if plan.governs and leaving.random() < LEAVE_SHARE:
                 leaves_s = float(leaving.uniform(0.5, 0.98)) * plan.seconds * speed
             shifts.append(Shift(f"courier-{index}", home, (plan.seed, index), vehicle, leaves_s=leaves_s))
         return shifts
 
-    async def _end(self, stop: asyncio.Event) -> None:
-        """Wait for the end of the plan or for ``stop``. A recorded trace ends when every job has ended."""
-        length_s, clock = self._city.length_s, self._load.clock
-        if self._plan.seconds is not None or length_s is None:
-            await _stopped(stop, self._plan.seconds)
-            return
-        await _stopped(stop, length_s / clock.speed)
-        while not stop.is_set() and clock.seconds() < length_s + TRACE_TAIL_S:
-            jobs = counts((await self._load.view()).jobs)
-            if clock.seconds() > length_s + 1 and not any(jobs.get(state) for state in LIVE_STATES):
-                return
-            await _stopped(stop, VIEW_EVERY_S)
-
     async def _show(self) -> None:
         """Pass the market to the watcher, until cancelled."""
         clock = self._load.clock
-        total = self._plan.seconds or ((self._city.length_s or 0) + TRACE_TAIL_S) / clock.speed
         while True:
             view = await self._load.view()
             clock.catch_up(view)
-            self._watch(view, clock.seconds() / clock.speed / total)
+            self._watch(view, clock.seconds() / clock.speed / self._plan.seconds)
             await asyncio.sleep(VIEW_EVERY_S)
 
 
@@ -295,7 +270,7 @@ def _habits(speed: float) -> Habits:
     return replace(HABITS, think_s=(least_s * speed, most_s * speed)) if speed <= WATCHABLE_SPEED else HABITS
 
 
-async def _stopped(stop: asyncio.Event, limit_s: float | None) -> None:
+async def _stopped(stop: asyncio.Event, limit_s: float) -> None:
     """Wait until ``stop`` is set, at most this many seconds."""
     with contextlib.suppress(TimeoutError):
         await asyncio.wait_for(stop.wait(), limit_s)

@@ -158,7 +158,7 @@ WITH_COURIER = ("assigned", "at_pickup", "picked_up")
 
 def summary_of(result: DemoResult, city: City) -> dict[str, Any]:
     """Return the summary as data, for ``--json``."""
-    market, states, placed, acks = result.market, result.states, result.placed, result.acks
+    market, states, placed, acks = result.market, result.states, result.market.jobs_placed, result.acks
     in_progress = sum(states.get(state, 0) for state in LIVE_STATES)
     completed = states.get("completed", 0)
     served = completed + sum(states.get(state, 0) for state in WITH_COURIER)
@@ -295,8 +295,7 @@ class Screen:
 
     async def play(self, target: str, wallet: Wallet, stop: asyncio.Event) -> DemoResult:
         """Run the demonstration until its end, or until ``stop`` is set."""
-        show_link = self._show_link if self._plan.alone else None
-        demonstration = Demonstration(target, wallet, self._city, self._plan, self._show, show_link)
+        demonstration = Demonstration(target, wallet, self._city, self._plan, self._show, self._show_link)
         with ExitStack() as live:
             if self.console.is_terminal:
                 self._live = live.enter_context(Live(console=self.console, refresh_per_second=4))
@@ -320,8 +319,6 @@ def print_summary(console: Console, city: City, result: DemoResult, summary: Map
     for heading, sentence in lines(result, summary):
         table.add_row(f"[bold]{heading}[/bold]", sentence)
     console.print(table, highlight=False)
-    if summary["data_dir"] is None:
-        return
     gig, where = called_as(), f"--data-dir {summary['data_dir']} --market {summary['market']}"
     console.print("\nTry next:")
     for purpose, command in (

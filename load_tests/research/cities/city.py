@@ -85,11 +85,6 @@ class City(Protocol):
         """The IANA name of the city's time zone; empty if it has none."""
         ...
 
-    @property
-    def length_s(self) -> float | None:
-        """Market seconds until the last request; None if requests never end."""
-        ...
-
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
         """Yield the requests in order of time."""
         ...
@@ -164,7 +159,6 @@ class GeneratedCity:
     source = "All data is random; run `make setup` to install the data of Manhattan"
     policy = "city"
     time_zone = ""
-    length_s = None
 
     def __init__(self, rng: np.random.Generator, centre: tuple[float, float] = CENTRE) -> None:
         self._centre = centre

@@ -39,7 +39,6 @@ class Manhattan:
     source = "Rides follow New York's taxi counts and speeds of 2018; deliveries are generated"
     policy = "city"
     time_zone = "America/New_York"
-    length_s = None
 
     def __init__(self, folder: Path, rng: np.random.Generator) -> None:
         features = json.loads((folder / "taxizones.geojson").read_text("utf-8-sig"))["features"]

@@ -9,7 +9,6 @@ import numpy as np
 import pytest
 
 from geo.zones.geojson import zones_from_geojson
-from load_tests.research.cities.cargo import CargoCity
 from load_tests.research.cities.city import GeneratedCity
 from load_tests.research.cities.manhattan import Manhattan
 from load_tests.research.traces.cargo import read_instance
@@ -60,17 +59,6 @@ def cargo(folder: Path, **changes: str) -> Path:
     for name, text in files.items():
         (folder / name).write_text(text, "utf-8")
     return folder / "tiny.instance"
-
-
-def test_a_cargo_city_has_the_requests_and_roads_of_its_instance(tmp_path: Path) -> None:
-    place = CargoCity(read_instance(cargo(tmp_path)))
-    (demand,) = place.demands(np.random.default_rng(0), 1.0)
-    (home,) = place.homes(np.random.default_rng(0), 5)
-    assert demand.at_s == 5
-    assert place.leg(home, demand.pickup, 0.0).metres == 900
-    assert place.leg(demand.pickup, demand.dropoff, 0.0).seconds == 120
-    assert demand.patience_s == 400 - 5 - 120
-    assert (home.latitude, home.longitude) == (40.75, -73.98)
 
 
 @pytest.mark.parametrize(

@@ -67,7 +67,7 @@ async def demo() -> AsyncIterator[DemoServer]:
     """Return a server with a demonstration that runs until the last test ends."""
     city, stop = GeneratedCity(np.random.default_rng(3)), asyncio.Event()
     async with serving(city) as demo:
-        plan = DemoSettings(3600.0, COURIERS, JOBS_PER_MINUTE, 3, bicycles=True)
+        plan = DemoSettings(3600.0, COURIERS, JOBS_PER_MINUTE, 3)
         demonstration = Demonstration(demo.process.target, demo.process.wallet, city, plan, lambda *_: None)
         playing = asyncio.create_task(demonstration.run(stop))
         yield demo

@@ -224,7 +224,6 @@ def test_two_servers_cannot_share_a_data_directory() -> None:
         (("serve", "--grpc-address", "nowhere"), "grpc_address (flag)"),
         (("serve", "--config", "/no/such.toml"), "/no/such.toml"),
         (("serve", "--zones", "/no/such.geojson"), "zones"),
-        (("demo", "--trace", "/no/such.instance"), "/no/such.instance"),
         (("replay", "/no/such", "--out", "/tmp/never"), "no such file or folder"),
     ],
 )
