@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from dispatcher.core.messages import value_name
@@ -15,7 +15,6 @@ from dispatcher.log.ack_log import Ack
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from load_tests.load.people.people import People
 from services.client import CallError, Unavailable
 
 QUOTED_ID = re.compile(r" '[^']*'")
@@ -79,13 +78,6 @@ def courier_line(courier_id: str, message: courier_pb.ConnectRequest) -> Ack | N
             return {"kind": "stop", "stop": message.progress.stop, **of_job}
         return {"kind": "progress", **of_job}
     return None
-
-
-async def listed_jobs(people: People, acks: AckLog) -> AsyncIterator[job_pb.Job]:
-    """Yield the jobs that the server lists for every client with an acknowledged job."""
-    for client_id in sorted({client for client, _ in acks.placed.values()}):
-        async for job in people.rider(client_id).jobs():
-            yield job
 
 
 class JobAudit:

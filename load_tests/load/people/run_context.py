@@ -12,7 +12,7 @@ from gig.v1 import job_pb2 as job_pb
 from load_tests.load.people.audit import AckLog
 from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.wallet import Wallet
-from load_tests.research.cities.city import City, CityPoint
+from load_tests.research.cities.city import CityPoint, Traffic
 from services.client import CallError
 
 
@@ -83,7 +83,7 @@ class RunContext:
 
     wallet: Wallet
     clock: MarketClock
-    city: City
+    city: Traffic
     habits: Habits = DEFAULT_HABITS
     timing: CallTiming | None = None
     on_completed: Callable[[job_pb.Job, str], None] = _ignore

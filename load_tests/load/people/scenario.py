@@ -17,7 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-from load_tests.load.people.audit import LIVE_STATES, JobAudit, counts, listed_jobs
+from load_tests.load.people.audit import LIVE_STATES, JobAudit, counts
 from load_tests.load.people.clients import Clients
 from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.courier import SEND_EVERY_S, CourierApp, send_positions
@@ -206,9 +206,11 @@ class LoadScenario:
         self._placing.cancel()
         await self._clients.settle(limit_s)
 
-    def listed_jobs(self) -> AsyncIterator[job_pb.Job]:
+    async def listed_jobs(self) -> AsyncIterator[job_pb.Job]:
         """Yield the jobs that the server lists for every client with an acknowledged job."""
-        return listed_jobs(self.people, self.run.acks)
+        for client_id in sorted({client for client, _ in self.run.acks.placed.values()}):
+            async for job in self.people.rider(client_id).jobs():
+                yield job
 
     async def job_states(self) -> dict[str, int]:
         """Count the states of all acknowledged jobs; see ``JobAudit.counts``."""

@@ -131,7 +131,7 @@ def _us(seconds: float) -> int:
 
 @dataclass(frozen=True, slots=True)
 class TraceCity:
-    """A trace as a ``City``.
+    """A trace as ``Traffic``.
 
     ``pace``: market seconds per trace second. ``patience_s``: trace seconds until each client gives up.
     """
@@ -139,31 +139,6 @@ class TraceCity:
     day: Day
     pace: float
     patience_s: Floats
-
-    @property
-    def name(self) -> str:
-        """The name of the trace."""
-        return self.day.trace.metadata.name
-
-    @property
-    def source(self) -> str:
-        """The origin of the trace."""
-        return self.day.trace.metadata.source
-
-    @property
-    def zones_geojson(self) -> str:
-        """Empty: traces have no zones."""
-        return ""
-
-    @property
-    def time_zone(self) -> str:
-        """Empty, because a trace is played on a server that exists."""
-        return ""
-
-    @property
-    def policy(self) -> str:
-        """The preset ``plain``: a trace has no policy."""
-        return "plain"
 
     @property
     def length_s(self) -> float:
@@ -187,12 +162,6 @@ class TraceCity:
                 patience if np.isfinite(patience) else None,
                 tuple(CityPoint(place.latitude, place.longitude, row) for place in between),
             )
-
-    def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:  # noqa: ARG002 - as recorded
-        """Return the positions where shifts begin."""
-        roster = self.day.roster
-        places = zip(roster.latitude[:couriers], roster.longitude[:couriers], strict=True)
-        return [CityPoint(latitude, longitude, row) for row, (latitude, longitude) in enumerate(places)]
 
     def nearest(self, latitude: float, longitude: float) -> CityPoint:
         """Return these coordinates as a point."""

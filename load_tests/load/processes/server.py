@@ -215,7 +215,7 @@ UNLIMITED = (
 
 def city_flags(city: City, policy: str, speed: float, zones: Path) -> tuple[str, ...]:
     """Return the options of a market for a simulated city. Write the file ``zones``, and a policy beside it."""
-    zones.write_text(city.zones_geojson or '{"type": "FeatureCollection", "features": []}', "utf-8")
+    zones.write_text(city.zones_geojson, "utf-8")
     chosen = policy_for_speed(policy, speed, zones.parent)
     return "--clock-speed", f"{speed:g}", "--zones", str(zones), "--policy", chosen
 

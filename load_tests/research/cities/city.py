@@ -57,40 +57,11 @@ class Leg:
     seconds: float
 
 
-class City(Protocol):
-    """A city. Its methods draw random numbers only from the generator that they receive."""
-
-    @property
-    def name(self) -> str:
-        """The name for the summary."""
-        ...
-
-    @property
-    def source(self) -> str:
-        """One sentence for the summary that says which parts are real data."""
-        ...
-
-    @property
-    def zones_geojson(self) -> str:
-        """The zones as GeoJSON; empty without zones."""
-        ...
-
-    @property
-    def policy(self) -> str:
-        """The preset policy for this city."""
-        ...
-
-    @property
-    def time_zone(self) -> str:
-        """The IANA name of the city's time zone; empty if it has none."""
-        ...
+class Traffic(Protocol):
+    """Requests and their trips. Its methods draw random numbers only from the generator that they receive."""
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
         """Yield the requests in order of time."""
-        ...
-
-    def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
-        """Return the points where couriers come online."""
         ...
 
     def nearest(self, latitude: float, longitude: float) -> CityPoint:
@@ -99,6 +70,24 @@ class City(Protocol):
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
         """Return the actual distance and travel time at a time of day."""
+        ...
+
+
+class City(Traffic, Protocol):
+    """Traffic with all that a new market needs.
+
+    ``source``: one sentence that says which parts are real data. ``policy``: the preset for this city. ``time_zone``:
+    its IANA name; empty if it has none.
+    """
+
+    name: str
+    source: str
+    zones_geojson: str
+    policy: str
+    time_zone: str
+
+    def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
+        """Return the points where couriers come online."""
         ...
 
 
