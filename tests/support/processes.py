@@ -1,10 +1,18 @@
-"""Find the child processes of a server."""
+"""Look at a server's child processes, metrics and output, and let a replica of its database fall behind."""
 
 from __future__ import annotations
 
-import psutil
+import asyncio
+import re
+import urllib.request
 
-from load_tests.load.processes.server import descendants
+import psutil
+from prometheus_client.parser import text_string_to_metric_families
+
+from load_tests.load.processes.replication import CHECK_EVERY_S, ReplicatedPostgres, run_sql
+from load_tests.load.processes.server import ServerProcess, descendants
+
+METRICS_LIMIT_S = 10.0
 
 
 def spawned_by(pid: int) -> set[int]:
@@ -18,3 +26,40 @@ def _command_line(pid: int) -> str:
         return " ".join(psutil.Process(pid).cmdline())
     except psutil.NoSuchProcess:
         return ""
+
+
+async def exported_by(server: ServerProcess) -> str:
+    """Return all metrics in the format of Prometheus."""
+    url = f"http://127.0.0.1:{server.http_port}/metrics"
+
+    def read() -> str:
+        with urllib.request.urlopen(url, timeout=METRICS_LIMIT_S) as response:
+            return str(response.read().decode())
+
+    return await asyncio.to_thread(read)
+
+
+async def metric_of(server: ServerProcess, name: str, **labels: str) -> float:
+    """Return the sum of a metric's samples with these labels."""
+    families = text_string_to_metric_families(await exported_by(server))
+    samples = (sample for family in families for sample in family.samples if sample.name == name)
+    return sum(sample.value for sample in samples if labels.items() <= sample.labels.items())
+
+
+def output_lines(server: ServerProcess, text: str) -> list[str]:
+    """Return the lines of the output that contain this text."""
+    with server.output.open(encoding="utf-8-sig", errors="replace") as output:
+        return [line.strip() for line in output if text in line]
+
+
+def incidents_of(server: ServerProcess) -> list[str]:
+    """Return the unexpected errors in the output, each with its traceback."""
+    return re.findall(r"incident .*(?:\n  .*)*", server.output.read_text("utf-8-sig", errors="replace"))
+
+
+async def fall_behind(servers: ReplicatedPostgres) -> None:
+    """Stop replicating, so that a promotion loses all later writes."""
+    await run_sql(servers.primary, "ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
+    await run_sql(servers.replica, "ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
+    while await run_sql(servers.primary, "SELECT count(*) FROM pg_stat_replication"):
+        await asyncio.sleep(CHECK_EVERY_S)

@@ -37,6 +37,7 @@ from services.runtime.settings import resolve
 from tests.support.fuzz.background import BackgroundTraffic, random_job, random_position
 from tests.support.fuzz.contract import WITH_CONTROL_CHARACTERS, nested
 from tests.support.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
+from tests.support.processes import incidents_of
 
 # Any other code is a failure of the server.
 CLEAR = frozenset(
@@ -80,7 +81,7 @@ async def test_a_server_gives_clear_errors_keeps_matching_and_loses_nothing_unde
         async with stored_log(resolve({"data_dir": server.data_dir})) as store:
             proof = await verify_log(store.read(), traffic.acks.lines())
         assert not proof.first_violations
-        assert not server.incidents()
+        assert not incidents_of(server)
     assert fuzzer.restarts == BATCHES
     assert fuzzer.codes["OK"] >= LEAST_ACCEPTED * fuzzer.sent
     assert fuzzer.codes["INVALID_ARGUMENT"]

@@ -42,15 +42,8 @@ class ReplicatedPostgres:
         await asyncio.to_thread(self._copy)
         (self.replica.respawn if self._started else self.replica.start)()
         self._started = True
-        await _run(self.primary, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()")
-        while not await _run(self.primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'"):
-            await asyncio.sleep(CHECK_EVERY_S)
-
-    async def fall_behind(self) -> None:
-        """Stop replicating, so that a promotion loses all later writes."""
-        await _run(self.primary, "ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
-        await _run(self.replica, "ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
-        while await _run(self.primary, "SELECT count(*) FROM pg_stat_replication"):
+        await run_sql(self.primary, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()")
+        while not await run_sql(self.primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'"):
             await asyncio.sleep(CHECK_EVERY_S)
 
     @contextmanager
@@ -67,7 +60,7 @@ class ReplicatedPostgres:
 
     async def promote(self) -> None:
         """Make the replica the primary, and do nothing about the old one."""
-        await _run(self.replica, "SELECT pg_promote()")
+        await run_sql(self.replica, "SELECT pg_promote()")
         self.primary, self.replica = self.replica, self.primary
 
     def _copy(self) -> None:
@@ -85,7 +78,7 @@ def _signal(processes: list[psutil.Process], number: signal.Signals) -> None:
             process.send_signal(number)
 
 
-async def _run(server: EmbeddedPostgres, *statements: str) -> Any:
+async def run_sql(server: EmbeddedPostgres, *statements: str) -> Any:
     """Run statements, and return the value of the last one."""
     connection = await asyncpg.connect(server.dsn)
     try:

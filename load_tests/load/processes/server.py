@@ -6,13 +6,11 @@ import asyncio
 import atexit
 import json
 import os
-import re
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import urllib.request
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from functools import cache
@@ -20,7 +18,6 @@ from pathlib import Path
 from typing import ClassVar
 
 import psutil
-from prometheus_client.parser import text_string_to_metric_families
 
 from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.wallet import Wallet
@@ -29,7 +26,6 @@ from services.edge.auth.issuing import development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.process import end_with_parent
 
-METRICS_LIMIT_S = 10.0
 READY_LIMIT_S = 90.0
 # The last line of a failed command begins with this.
 ERROR_PREFIX = "gig: "
@@ -53,7 +49,7 @@ class ServerProcess:
     def __init__(self, *flags: str, data_dir: Path | None, output: Path, role: str = "serve") -> None:
         self._flags, self._role = flags, role
         self.data_dir = data_dir
-        self._output = output
+        self.output = output
         self._process: asyncio.subprocess.Process | None = None
         self._wallet: Wallet | None = None
         self.grpc_port = 0
@@ -83,22 +79,6 @@ class ServerProcess:
         assert self._process is not None, "start it first"
         return self._process.pid
 
-    async def exported(self) -> str:
-        """Return all metrics in the format of Prometheus."""
-        url = f"http://127.0.0.1:{self.http_port}/metrics"
-
-        def read() -> str:
-            with urllib.request.urlopen(url, timeout=METRICS_LIMIT_S) as response:
-                return str(response.read().decode())
-
-        return await asyncio.to_thread(read)
-
-    async def metric(self, name: str, **labels: str) -> float:
-        """Return the sum of a metric's samples with these labels."""
-        families = text_string_to_metric_families(await self.exported())
-        samples = (sample for family in families for sample in family.samples if sample.name == name)
-        return sum(sample.value for sample in samples if labels.items() <= sample.labels.items())
-
     async def start(self) -> None:
         """Start the server and wait until it is ready. Raises ServerFailed."""
         with tempfile.TemporaryDirectory(prefix="gig-ready-") as folder:
@@ -108,7 +88,7 @@ class ServerProcess:
                 flags += ["--grpc-address", "127.0.0.1:0"]
             if self.data_dir is not None:
                 flags += ["--data-dir", str(self.data_dir)]
-            with self._output.open("ab") as output:
+            with self.output.open("ab") as output:
                 self._process = await asyncio.create_subprocess_exec(
                     *(sys.executable, "-m", "services", self._role),
                     *(self.common_flags if self._role != "edge" else ()),
@@ -174,18 +154,9 @@ class ServerProcess:
         assert self._process is not None, "start it first"
         return await self._process.wait()
 
-    def output_lines(self, text: str) -> list[str]:
-        """Return the lines of the output that contain this text."""
-        with self._output.open(encoding="utf-8-sig", errors="replace") as output:
-            return [line.strip() for line in output if text in line]
-
-    def incidents(self) -> list[str]:
-        """Return the unexpected errors in the output, each with its traceback."""
-        return re.findall(r"incident .*(?:\n  .*)*", self._output.read_text("utf-8-sig", errors="replace"))
-
     def tail(self) -> str:
         """Return the end of the output."""
-        return "\n".join(self._output.read_text("utf-8-sig", errors="replace").splitlines()[-15:])
+        return "\n".join(self.output.read_text("utf-8-sig", errors="replace").splitlines()[-15:])
 
 
 def descendants(pid: int) -> list[int]:

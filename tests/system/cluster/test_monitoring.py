@@ -17,6 +17,7 @@ import pytest
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.load.processes.cluster import LocalCluster, running_cluster
 from services.local.nats import free_port
+from tests.support.processes import metric_of
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
 from tests.support.tools import require_program
@@ -131,8 +132,8 @@ async def test_after_a_worker_is_lost_the_dashboard_shows_the_loss_and_every_pan
     cluster, client = observed.cluster, observed.client
     edge = cluster.edges["edge-1"]
     await place(cluster, "paris")
-    assert await edge.metric("gig_edge_calls_total", market="paris") == 1
-    assert await edge.metric("gig_bus_request_seconds_count", market="paris") == 1
+    assert await metric_of(edge, "gig_edge_calls_total", market="paris") == 1
+    assert await metric_of(edge, "gig_bus_request_seconds_count", market="paris") == 1
     served = {labels["market"]: labels["process"] for labels, _ in client.series("gig_market_epoch")}
     assert served.keys() == set(MARKETS)
     lost = served["paris"]

@@ -20,6 +20,7 @@ from services.feed.streams import filter_subjects
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
 from tests.support.patience import patient_policy
+from tests.support.processes import fall_behind
 from tests.support.stream import place_request
 from tests.system.feed.gig_process import gig
 
@@ -60,7 +61,7 @@ async def test_a_cluster_reports_what_a_replica_lacked_and_leaves_the_old_primar
         kept = await ann.place(RIDE)
         watch = await stack.enter_async_context(aclosing(ann.watch(kept)))
         await anext(watch)
-        await servers.fall_behind()
+        await fall_behind(servers)
         last = (await published_until(messages, await ann.place(RIDE)))[-1].sequence
         await workers.until(lambda: any(one.sequence >= last for w in workers._latest.values() for one in w.markets))
 

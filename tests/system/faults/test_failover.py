@@ -20,6 +20,7 @@ from load_tests.load.processes.server import data_directory
 from services.local.postgres import EmbeddedPostgres
 from services.worker.market_host import MarketHost
 from tests.support.hosting import calls_of, market_host, place, running_postgres, until_accepting
+from tests.support.processes import fall_behind
 
 
 @pytest.fixture
@@ -116,7 +117,7 @@ async def test_the_events_that_a_replica_lacked_are_reported(servers: Replicated
     async with serving(servers.url, registry) as host:
         await place(host, "before")
         kept = host.market.sequence
-        await servers.fall_behind()
+        await fall_behind(servers)
         if loses_epoch:
             await host.database.lock.begin_epoch()
         await place(host, "lost")

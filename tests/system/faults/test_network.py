@@ -16,6 +16,7 @@ from load_tests.load.processes.partition import wire_to
 from services.cli.stored_log import verify_stored
 from services.edge.grpc import server as grpc_server
 from tests.support.patience import patient_policy
+from tests.support.processes import metric_of
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, go_online, place_request
 from tests.system.in_process import serving
@@ -44,7 +45,7 @@ async def test_the_stream_of_a_vanished_phone_ends_within_half_a_minute(
         again = CourierClient(courier_rpc.CourierServiceStub(channel), "cleo")
         await again.hello()
         # An open stream would be taken over.
-        assert await server.metric("gig_courier_takeovers_total", result="taken_over") == 0
+        assert await metric_of(server, "gig_courier_takeovers_total", result="taken_over") == 0
         again.cut()
 
 

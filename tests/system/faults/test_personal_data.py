@@ -13,6 +13,7 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from services.runtime.logs import redact_error, redacted_traceback
+from tests.support.processes import exported_by
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
 from tests.system.faults.harness import FaultScenario, fault_scenario
@@ -80,7 +81,7 @@ async def test_logs_metrics_and_errors_contain_no_personal_data(scenario: FaultS
     for name, text in (
         ("the server's log", scenario.output()),
         ("PostgreSQL's log", (scenario.folder / "postgres.log").read_text("utf-8", "replace")),
-        ("metrics", await scenario.server.exported()),
+        ("metrics", await exported_by(scenario.server)),
         *(("an error", text) for text in errors),
     ):
         assert names_in(text) == [], name

@@ -29,6 +29,7 @@ from tests.support.broken import broken_market, broken_policy
 from tests.support.hosting import running_postgres
 from tests.support.kit import spec
 from tests.support.poison import valid_day
+from tests.support.processes import exported_by
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online, place_request
 from tests.system.in_process import serving
@@ -119,7 +120,7 @@ async def test_a_server_serves_a_log_with_poisoned_events_also_after_a_restart(p
             assert {"no-offer", "not-applied"} <= {item.subject for item in items}
             assert all(item.kind == oversight_pb.ATTENTION_KIND_QUARANTINED for item in items)
             assert re.search(
-                r'gig_attention_items\{kind="quarantined",market="poisoned"\} [1-9]', await server.exported()
+                r'gig_attention_items\{kind="quarantined",market="poisoned"\} [1-9]', await exported_by(server)
             )
     for item in items:
         assert caplog.text.count(f"incident {item.id}: ") == 1, "each incident is in the log once"

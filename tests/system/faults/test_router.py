@@ -25,6 +25,7 @@ from services.client.operators import AsyncOperatorClient
 from services.client.rider import AsyncRiderClient
 from services.local import osrm
 from tests.support.kit import spec
+from tests.support.processes import metric_of, output_lines
 from tests.support.signing import WALLET, plant, signed_channel
 from tests.support.stream import CourierClient
 from tests.support.street_maps import BLOCK_M, StreetMap
@@ -153,21 +154,21 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
             for process in routers_of(server.pid):
                 process.kill()
             await priced_by(TABLE)
-            await until(lambda: server.metric("gig_router_up", profile="car"))
+            await until(lambda: metric_of(server, "gig_router_up", profile="car"))
             await priced_by(ROUTER)
 
             for process in (frozen := routers_of(server.pid)):
                 process.suspend()
             await priced_by(TABLE)
-            await until(lambda: server.metric("gig_attention_items", kind="router_down"))
+            await until(lambda: metric_of(server, "gig_attention_items", kind="router_down"))
             for process in frozen:
                 process.resume()
             await priced_by(ROUTER)
             marked = next(job for job in placed if job.trip_source == TABLE)
             assert any(["not measured by the router" in entry.sentence async for entry in olu.history_of_job(marked)])
-        assert server.output_lines("has ended: it was killed")
-        assert server.output_lines("does not respond within 1 s")
-        assert server.output_lines("(car) is back")
+        assert output_lines(server, "has ended: it was killed")
+        assert output_lines(server, "does not respond within 1 s")
+        assert output_lines(server, "(car) is back")
         await done("backup", str(restored / "backup"), "--data-dir", str(folder))
         psutil.Process(server.pid).kill()
         await until(lambda: asyncio.to_thread(lambda: not any(map(_is_alive, frozen))))

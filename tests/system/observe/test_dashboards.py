@@ -34,6 +34,7 @@ from services.local.nats import free_port
 from services.local.postgres import EmbeddedPostgres
 from services.worker.metrics import MeasureCollector
 from tests.support.patience import patient_policy
+from tests.support.processes import exported_by
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
 from tests.support.tools import require_program
@@ -93,7 +94,7 @@ async def exported(server: ServerProcess) -> list[str]:
             await couriers[-1].online(HERE)
             await job_rpc.JobServiceStub(channel).PlaceJob(place_request(f"client-of-{name}", HERE))
             await couriers[-1].accept((await couriers[-1].offer()).offer_id)
-            pages.append(await server.exported())
+            pages.append(await exported_by(server))
     return pages
 
 

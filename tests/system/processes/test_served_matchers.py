@@ -17,6 +17,7 @@ from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from load_tests.load.processes.server import UNLIMITED, ServerFailed, ServerProcess, data_directory
 from tests.support.matchers import FARTHEST
+from tests.support.processes import metric_of
 from tests.support.signing import caller, plant, signed_channel
 from tests.support.steps import listed, refused
 from tests.support.stream import CourierClient, place_request
@@ -106,10 +107,10 @@ async def test_the_matcher_of_the_policy_chooses_and_every_explanation_names_it(
 )
 async def test_the_greedy_baseline_decides_for_a_failing_matcher(server, channel, latitude, matcher, logged) -> None:
     await publish(channel, matcher, 1 if matcher == "mine:endless" else 60)
-    before = await server.metric("gig_solver_fallbacks_total")
+    before = await metric_of(server, "gig_solver_fallbacks_total")
     _, offer = await offered(channel, latitude, to="near")
     assert offer.reason.matcher == ""
-    assert await server.metric("gig_solver_fallbacks_total") > before
+    assert await metric_of(server, "gig_solver_fallbacks_total") > before
     log = (server.data_dir / "server.log").read_text("utf-8")
     assert f"the matcher {matcher} {logged}" in log
     assert "personal data" not in log

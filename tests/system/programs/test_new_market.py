@@ -7,6 +7,7 @@ import json
 import aiohttp
 
 from tests.support.market_folder import new_market
+from tests.support.processes import output_lines
 
 
 async def sign_in(url: str, link: str) -> list[str]:
@@ -24,8 +25,8 @@ async def test_each_start_prints_a_new_link_until_an_operator_has_signed_in() ->
         assert link.startswith(f"{folder.url}/#code=")
         assert [await sign_in(folder.url, one) for one in (earlier, link, link)] == [[], ["operator", "reviewer"], []]
         assert "Birch Street 7" in await folder.gig("call", "JobService/SearchAddresses", '{"text": "birch 7"}')
-        assert folder.server.output_lines("only over HTTPS")
-        assert not folder.server.output_lines("WARNING")
+        assert output_lines(folder.server, "only over HTTPS")
+        assert not output_lines(folder.server, "WARNING")
 
         await folder.server.stop()
         folder.edit("gig.toml", "# public_url", "public_url")
@@ -35,5 +36,5 @@ async def test_each_start_prints_a_new_link_until_an_operator_has_signed_in() ->
         invited = json.loads(await folder.gig("invite", "courier", "bo", "--json"))["link"]
         assert invited.startswith("https://gig.example.com/")
         assert await sign_in(folder.url, invited) == ["courier"]
-        (warning,) = folder.server.output_lines("is ignored")
+        (warning,) = output_lines(folder.server, "is ignored")
         assert "6.50" in await folder.gig(*warning.partition("run gig ")[2].split(), "--dry-run", "--json")

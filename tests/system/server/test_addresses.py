@@ -13,6 +13,7 @@ from load_tests.load.processes.server import running_server
 from services.cli.main import app
 from services.local.roads import prepare
 from tests.support.addresses import write_villages
+from tests.support.processes import exported_by
 
 
 async def test_a_prepared_map_gives_its_market_addresses(tmp_path) -> None:
@@ -44,4 +45,4 @@ async def test_a_prepared_map_gives_its_market_addresses(tmp_path) -> None:
         assert (candidates["type"], candidates["debug"]["field"]) == ("gig.v1.AddressCandidates", "spec.pickup.address")
         logs = [path.read_text("utf-8") for path in server.data_dir.glob("*.log")]
         assert len(logs) == 2
-        assert "hosptal" not in "".join([*logs, await server.exported()])
+        assert "hosptal" not in "".join([*logs, await exported_by(server)])

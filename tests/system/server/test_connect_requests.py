@@ -14,6 +14,7 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 
 from services.calls.contract import METHODS
+from tests.support.processes import metric_of
 from tests.support.signing import WALLET
 from tests.support.stream import LIMIT_S, place_request
 from tests.system.in_process import serving
@@ -204,7 +205,7 @@ async def test_a_closed_stream_frees_its_place(http: aiohttp.ClientSession, serv
             head = await answer.content.readexactly(5)
             assert head[0] == 0, await answer.content.read()
             answer.close()
-    assert await server.metric("gig_grpc_calls_total", method="JobService/WatchJob", code="CANCELLED") > 0
+    assert await metric_of(server, "gig_grpc_calls_total", method="JobService/WatchJob", code="CANCELLED") > 0
 
 
 async def test_a_stream_of_a_server_that_stops_ends_with_an_error(postgres) -> None:

@@ -17,6 +17,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from tests.support.processes import metric_of
 from tests.support.signing import caller
 from tests.support.stream import go_online, place_request
 from tests.system.in_process import NO_LIMITS, serving
@@ -326,7 +327,7 @@ async def test_a_stream_that_is_not_read_ends_instead_of_buffering(postgres) -> 
             call = rpc.CourierServiceStub(channel).Connect(shout(), timeout=60, metadata=server.wallet.courier("bo"))
             assert (await asyncio.to_thread(next, call)).HasField("welcome")
             # A client learns of the end only by reading, so ask the server, which has no other stream.
-            while await server.metric("gig_courier_streams"):
+            while await metric_of(server, "gig_courier_streams"):
                 pass
             enough.set()
             with pytest.raises(grpc.RpcError) as slow:

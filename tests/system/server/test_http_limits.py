@@ -18,6 +18,7 @@ from google.protobuf.json_format import MessageToJson
 from load_tests.load.people.clients import place_request
 from load_tests.load.processes.server import ServerProcess, running_server
 from tests.support.http_streams import enveloped
+from tests.support.processes import metric_of
 from tests.system.in_process import serving
 
 FLAGS = (
@@ -153,7 +154,7 @@ async def test_silent_connections_lock_nobody_out(small: ServerProcess) -> None:
                 await held.enter_async_context(connected(small, address))
         for address in (HOME, AWAY, FURTHER, "127.0.0.4"):
             assert (await answer(small, request("/healthz"), address))[0] == 200
-    assert await small.metric("gig_refused_total", limit="connections") > 0
+    assert await metric_of(small, "gig_refused_total", limit="connections") > 0
 
 
 async def test_anonymous_feeds_leave_seats_for_couriers_and_operators(small: ServerProcess) -> None:
@@ -177,7 +178,7 @@ async def test_anonymous_feeds_leave_seats_for_couriers_and_operators(small: Ser
             assert await opened(watch_request("WatchPublicPicture", small.wallet.token(role, "olu")))
         assert await opened(watch_request("WatchActivity", small.wallet.token("courier", "bo"), personId="bo"))
     for limit in ("streams", "streams_per_caller"):
-        assert await small.metric("gig_refused_total", limit=limit) >= 1
+        assert await metric_of(small, "gig_refused_total", limit=limit) >= 1
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ from services.runtime.metrics import PortTaken
 from tests.dispatcher.measures.recomputed import values
 from tests.support.hosting import running_postgres
 from tests.support.patience import patient_policy
-from tests.support.processes import spawned_by
+from tests.support.processes import output_lines, spawned_by
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
 from tests.system.in_process import ServerTask
@@ -170,7 +170,7 @@ async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
     server = ServerProcess(data_dir=folder, output=folder / "server.log")
     try:
         await server.start()
-        (ready,) = server.output_lines("Ready")
+        (ready,) = output_lines(server, "Ready")
         addresses = f"http://127.0.0.1:{server.http_port} (gRPC {server.target})"
         assert ready.endswith(f"Ready: {addresses}, market main; Ctrl-C stops it")
         async with signed_channel(server.target, server.wallet) as channel:

@@ -20,6 +20,7 @@ from load_tests.load.processes.server import ServerProcess
 from services.calls.errors import DETAILS_KEY
 from services.cli.stored_log import stored_log
 from services.edge.limits.limits import CAPACITY_BURST_S
+from tests.support.processes import metric_of
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, go_online, place_request
 from tests.system.in_process import serving
@@ -76,7 +77,7 @@ async def admitted(courier: CourierClient) -> bool:
 
 
 async def counted(server: ServerProcess, limit: str) -> float:
-    return await server.metric("gig_refused_total", limit=limit)
+    return await metric_of(server, "gig_refused_total", limit=limit)
 
 
 async def test_a_caller_beyond_the_limit_gets_a_time_to_retry_and_others_are_served(small, channel) -> None:

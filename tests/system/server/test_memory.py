@@ -28,6 +28,7 @@ from load_tests.load.people.wallet import Wallet
 from services.client import AsyncCourierClient, Job, Offer, Refused, Server, ride
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.clock import MarketClock
+from tests.support.processes import exported_by
 from tests.system.in_process import NO_LIMITS, serving
 
 T = TypeVar("T")
@@ -85,7 +86,7 @@ async def test_a_server_keeps_nothing_more_from_day_to_day_except_in_caches_with
         city = City(server.wallet, channel, clock)
         for _ in range(DAYS):
             await city.work_a_day()
-            await server.exported()
+            await exported_by(server)
             days.append(census())
             clock.skip(DAY_S)
     # A leak adds something for each shift or job. Work that is still in progress does not add up from day to day.
