@@ -29,7 +29,13 @@ from load_tests.research.experiments.calibration import (
     recorded_quantities,
     replayed_quantities,
 )
-from load_tests.research.experiments.calibration_fitting import fit_fleet, fit_policy, full_days, unseen_days
+from load_tests.research.experiments.calibration_fitting import (
+    fit_fleet,
+    fit_policy,
+    full_days,
+    toml_with_notes,
+    unseen_days,
+)
 from load_tests.research.experiments.comparison import Findings
 from load_tests.research.experiments.days import days_of, experiment_of_day, named_zone, on_days, usual_zone
 from load_tests.research.experiments.design import Experiment, planned_runs
@@ -47,7 +53,6 @@ from load_tests.research.experiments.preparing import (
 from load_tests.research.experiments.report import figures
 from load_tests.research.experiments.report.page import Page, Picture, Row, Section, number, write_page
 from load_tests.research.simulation.behaviour import settings as behaviours
-from load_tests.research.simulation.behaviour.fitting import as_toml
 from load_tests.research.simulation.replay.day import require_requests
 from load_tests.research.simulation.replay.travel_error import travel_error
 from load_tests.research.simulation.replay.usual_prices import FARE, PAY
@@ -161,12 +166,13 @@ def _fitted(
 ) -> tuple[Experiment, list[str]]:
     """Write the fitted policy and behaviour. Return the experiment that these files describe, and notes on the fit."""
     text, notes = fit_policy(PLUGIN.split(policy)[0], days, experiment.roads)
-    fleet = fit_fleet(experiment.behaviour, days, published)
+    fleet, fleet_notes = fit_fleet(experiment.behaviour, days, published)
+    settings = fleet.model_dump(exclude_none=True, exclude_defaults=True)
     (out / POLICY_FILE).write_text(text, "utf-8")
-    (out / BEHAVIOUR_FILE).write_text(as_toml(fleet), "utf-8")
+    (out / BEHAVIOUR_FILE).write_text(toml_with_notes(settings, fleet_notes), "utf-8")
     variant = replace(experiment.variants[0], policy=policies.load(str(out / POLICY_FILE)))
     behaviour = behaviours.load(str(out / BEHAVIOUR_FILE))
-    return replace(experiment, variants=(variant,), behaviour=behaviour), notes + fleet.notes
+    return replace(experiment, variants=(variant,), behaviour=behaviour), notes + fleet_notes
 
 
 def _replayed_days(

@@ -23,7 +23,7 @@ from dispatcher.money.tariffs import tariff_for
 from geo.travel.roads.table import RoadTable
 from geo.units import Floats
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.research.simulation.behaviour.fitting import MIN_SAMPLES, Fit
+from load_tests.research.simulation.behaviour.fitting import MIN_SAMPLES
 from load_tests.research.simulation.behaviour.settings import Behaviour, Chains, Shifts
 from load_tests.research.simulation.replay.day import KINDS, modelled_roster
 from load_tests.research.simulation.replay.travel import direct_requests, on_roads, travel_of
@@ -89,7 +89,12 @@ def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None) -> tup
             notes.append(
                 f"currency: the amounts are the trace's {recorded}, but the policy says {policy.currency_code}"
             )
-    return "".join(f"# {note}\n" for note in notes) + tomli_w.dumps(tables), notes
+    return toml_with_notes(tables, notes), notes
+
+
+def toml_with_notes(tables: Mapping[str, Any], notes: Sequence[str]) -> str:
+    """Return TOML that begins with the notes as comments."""
+    return "".join(f"# {note}\n" for note in notes) + tomli_w.dumps(tables)
 
 
 def _priced_trips(day: Trace, roads: RoadTable | None, unit: int) -> pl.DataFrame:
@@ -184,18 +189,20 @@ def recorded_couriers(day: Trace) -> int:
     return int(pc.count_distinct(day.requests["recorded_courier_id"]).as_py())
 
 
-def fit_fleet(behaviour: Behaviour, days: Sequence[Trace], published: Mapping[str, float]) -> Fit:
-    """Return the behaviour with shifts that give the couriers and hours of a mean day.
+def fit_fleet(
+    behaviour: Behaviour, days: Sequence[Trace], published: Mapping[str, float]
+) -> tuple[Behaviour, list[str]]:
+    """Return the behaviour with shifts that give the couriers and hours of a mean day, and notes about the fit.
 
     The number of couriers is the published one, or else that of the couriers whom the requests name. Shifts are chains
     of trips: their margin gives the hours, and the number of shifts that each courier works gives the couriers.
     """
     if days[0].has_recorded_shifts:
-        return Fit(behaviour, notes=["fleet: the trace records shifts, and replays use them"])
+        return behaviour, ["fleet: the trace records shifts, and replays use them"]
     couriers = published.get("couriers") or float(np.mean([recorded_couriers(day) for day in days]))
     if not couriers and "hours" not in published:
         advice = "give those of a mean day with --published couriers=NUMBER --published hours=NUMBER"
-        return Fit(behaviour, notes=[f"fleet: not fitted, because the trace has no couriers and hours; {advice}"])
+        return behaviour, [f"fleet: not fitted, because the trace has no couriers and hours; {advice}"]
     chains, notes = behaviour.couriers.shifts.chains or Chains(), []
     rosters = [modelled_roster(Shifts(chains=chains), 0, day, travel_of(day)) for day in days]
     shifts = float(np.mean([len(roster) for roster in rosters]))
@@ -219,4 +226,4 @@ def fit_fleet(behaviour: Behaviour, days: Sequence[Trace], published: Mapping[st
         "description": f"The behaviour {behaviour.name} with a fleet that is fitted to {days[0].metadata.name}.",
         "couriers": behaviour.couriers.model_copy(update={"shifts": model}),
     }
-    return Fit(behaviour.model_copy(update=changes), notes=notes)
+    return behaviour.model_copy(update=changes), notes

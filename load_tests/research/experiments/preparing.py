@@ -127,7 +127,7 @@ def behaviour_for(trace: Trace, name: str | None) -> Behaviour:
     if trace.metadata.instance_set:
         return behaviours.load("fixed")
     if trace.offers.num_rows:
-        return fit(trace).behaviour
+        return fit(trace)
     if trace.metadata.format == WorkerArchiveFormat.name:
         return behaviours.load("recorded")
     return behaviours.load("taxi" if trace.metadata.format in CITY_ZONES else "lively")

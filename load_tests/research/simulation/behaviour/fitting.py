@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import Any
-
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
-import tomli_w
 from scipy.optimize import minimize
 
 from dispatcher.core.money import minor_units_in
@@ -30,40 +26,23 @@ MIN_DELAYS = 50
 TERMS = ("intercept", "pay_per_hour", "pickup_minutes", "waited_minutes")
 
 
-@dataclass(frozen=True, slots=True)
-class Fit:
-    """A fitted behaviour. ``errors``: standard errors of the coefficients of acceptance.
-
-    ``notes``: for each model, a sentence about the data that it was fitted to.
-    """
-
-    behaviour: Behaviour
-    errors: dict[str, float] = field(default_factory=dict)
-    notes: list[str] = field(default_factory=list)
-
-
-def fit(trace: Trace) -> Fit:
+def fit(trace: Trace) -> Behaviour:
     """Fit every model that the trace has data for; the others stay as in the preset "fixed"."""
-    notes: list[str] = []
-    acceptance, errors = fit_acceptance(trace.offers, trace.metadata.currency, notes)
-    behaviour = Behaviour(
+    acceptance = fit_acceptance(trace.offers, trace.metadata.currency)
+    return Behaviour(
         name=f"fitted-{trace.metadata.name}",
         description=f"Fitted to {trace.metadata.name}.",
-        couriers=Couriers(acceptance=acceptance, answer=fit_answer(trace.offers, notes)),
-        clients=Clients(patience=fit_patience(trace.requests, notes), boarding=fit_boarding(trace.requests, notes)),
+        couriers=Couriers(acceptance=acceptance, answer=fit_answer(trace.offers)),
+        clients=Clients(patience=fit_patience(trace.requests), boarding=fit_boarding(trace.requests)),
     )
-    return Fit(behaviour, errors, notes)
 
 
-def fit_acceptance(offers: pa.Table, currency: str, notes: list[str]) -> tuple[Acceptance, dict[str, float]]:
-    """Fit a logit model to accepted and declined offers, with standard errors from the Fisher information."""
+def fit_acceptance(offers: pa.Table, currency: str) -> Acceptance:
+    """Fit a logit model to accepted and declined offers."""
     answered = offers.filter(pc.is_in(offers["outcome"], value_set=pa.array(["accepted", "declined"])))
     accepted = (answered["outcome"].to_numpy(zero_copy_only=False) == "accepted").astype(np.float64)
     if min(accepted.sum(), accepted.size - accepted.sum()) < MIN_SAMPLES:
-        notes.append(
-            f"acceptance: {accepted.size} answers, too few of one kind to fit; simulated couriers always accept"
-        )
-        return Acceptance(), {}
+        return Acceptance()
     seconds = np.maximum(answered["pickup_s"].to_numpy() + answered["trip_s"].to_numpy(), 1.0)
     inputs = np.column_stack(
         [
@@ -73,14 +52,12 @@ def fit_acceptance(offers: pa.Table, currency: str, notes: list[str]) -> tuple[A
             answered["waited_s"].to_numpy() / 60,
         ]
     )
-    weights, deviations = logit(inputs, accepted)
-    notes.append(f"acceptance: logit on {accepted.size} answers, {accepted.mean():.1%} accepted")
-    named = dict(zip(TERMS, weights.tolist(), strict=True))
-    return Acceptance(model="logit", **named), dict(zip(TERMS, deviations.tolist(), strict=True))
+    named = dict(zip(TERMS, logit(inputs, accepted).tolist(), strict=True))
+    return Acceptance(model="logit", **named)
 
 
-def logit(inputs: Floats, accepted: Floats) -> tuple[Floats, Floats]:
-    """Return coefficients and their standard errors, by maximum likelihood.
+def logit(inputs: Floats, accepted: Floats) -> Floats:
+    """Return the coefficients by maximum likelihood.
 
     ``inputs``: shape (n, k), with ones in the first column. A ridge penalty of 1e-6 keeps the coefficients of constant
     columns finite.
@@ -94,23 +71,18 @@ def logit(inputs: Floats, accepted: Floats) -> tuple[Floats, Floats]:
         gradient = scaled.T @ (1 / (1 + np.exp(-utility)) - accepted) + 2e-6 * weights
         return float(value), gradient
 
-    optimum = minimize(loss, np.zeros(inputs.shape[1]), jac=True, method="BFGS").x
-    probability = 1 / (1 + np.exp(-scaled @ optimum))
-    information = (scaled * (probability * (1 - probability))[:, None]).T @ scaled + 2e-6 * np.eye(optimum.size)
-    return optimum / scale, np.sqrt(np.diag(np.linalg.inv(information))) / scale
+    return np.asarray(minimize(loss, np.zeros(inputs.shape[1]), jac=True, method="BFGS").x / scale)
 
 
-def fit_answer(offers: pa.Table, notes: list[str]) -> Answer:
+def fit_answer(offers: pa.Table) -> Answer:
     """Fit lognormal delays, and the share of offers without an answer."""
     outcome = offers["outcome"].to_numpy(zero_copy_only=False)
     delays = _seconds_between(offers["make_time"], offers["answer_time"])
     delays = delays[delays > 0]
     if delays.size < MIN_DELAYS:
-        notes.append(f"answers: {delays.size} delays, too few to fit; simulated couriers answer at once")
         return Answer()
     could_answer = ~np.isin(outcome, ("withdrawn", "taken"))
     silent = float((outcome == "timed_out").sum() / max(could_answer.sum(), 1))
-    notes.append(f"answers: lognormal on {delays.size} delays, {silent:.1%} of offers unanswered")
     return Answer(**lognormal(delays), silent_share=silent)
 
 
@@ -120,7 +92,7 @@ def lognormal(seconds: Floats) -> dict[str, float]:
     return {"median_s": float(np.exp(logs.mean())), "sigma": float(logs.std())}
 
 
-def fit_patience(requests: pa.Table, notes: list[str]) -> Patience:
+def fit_patience(requests: pa.Table) -> Patience:
     """Fit a Weibull distribution by maximum likelihood.
 
     The wait of a client who gave up is the client's patience. Clients who got a courier might have waited longer, so
@@ -134,12 +106,8 @@ def fit_patience(requests: pa.Table, notes: list[str]) -> Patience:
     gave_up = (state == "cancelled") & ~np.isfinite(assigned) & (ended > 0)
     matched = np.isfinite(assigned) & (assigned > 0)
     if gave_up.sum() < MIN_SAMPLES:
-        notes.append(f"patience: {int(gave_up.sum())} clients gave up, too few to fit; simulated clients never give up")
         return Patience()
     shape, scale = weibull(ended[gave_up], assigned[matched])
-    notes.append(
-        f"patience: Weibull on {int(gave_up.sum())} clients who gave up and {int(matched.sum())} who were matched"
-    )
     return Patience(scale_s=scale, shape=shape)
 
 
@@ -157,7 +125,7 @@ def weibull(observed: Floats, censored: Floats) -> tuple[float, float]:
     return shape, scale
 
 
-def fit_boarding(requests: pa.Table, notes: list[str]) -> Boarding:
+def fit_boarding(requests: pa.Table) -> Boarding:
     """Fit lognormal times from arrival to pickup, without the time until an order was ready."""
     arrived, left, ready = (
         requests[name].cast(pa.int64()).to_numpy(zero_copy_only=False) / 1e6
@@ -166,9 +134,7 @@ def fit_boarding(requests: pa.Table, notes: list[str]) -> Boarding:
     waited = left - np.fmax(arrived, ready)
     waited = waited[np.isfinite(waited) & (waited > 0)]
     if waited.size < MIN_DELAYS:
-        notes.append(f"boarding: {waited.size} times, too few to fit; simulated clients board at once")
         return Boarding()
-    notes.append(f"boarding: lognormal on {waited.size} pickups")
     return Boarding(**lognormal(waited))
 
 
@@ -176,11 +142,3 @@ def _seconds_between(start: pa.ChunkedArray, end: pa.ChunkedArray) -> Floats:
     """Return seconds from one time to the other; NaN if either is missing."""
     us = pc.subtract(end.cast(pa.int64()), start.cast(pa.int64())).to_numpy(zero_copy_only=False)
     return np.asarray(us, np.float64) / 1e6
-
-
-def as_toml(fit: Fit) -> str:
-    """Return the behaviour as TOML, with notes and standard errors as comments."""
-    settings: dict[str, Any] = fit.behaviour.model_dump(exclude_none=True, exclude_defaults=True)
-    text = "".join(f"# {note}\n" for note in fit.notes)
-    text += "".join(f"# {name}: standard error {error:.4g}\n" for name, error in fit.errors.items())
-    return text + tomli_w.dumps(settings)

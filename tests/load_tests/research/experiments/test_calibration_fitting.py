@@ -157,7 +157,8 @@ def test_a_policy_file_keeps_its_own_parameters_but_not_its_surge(tmp_path: Path
 
 def test_the_fleet_gets_the_published_couriers_and_hours_with_breaks_between_shifts() -> None:
     day = rides(None, count=200, hours=(0, 24))
-    roster = prepare(day, fit_fleet(settings.load("taxi"), [day], {"couriers": 20, "hours": 150}).behaviour, 1).roster
+    behaviour, _ = fit_fleet(settings.load("taxi"), [day], {"couriers": 20, "hours": 150})
+    roster = prepare(day, behaviour, 1).roster
     shifts = defaultdict(list)
     for name, online_us, offline_us in zip(roster.courier_ids, roster.online_us, roster.offline_us, strict=True):
         shifts[name].append((online_us, offline_us))
@@ -174,4 +175,5 @@ def test_the_fleet_gets_the_published_couriers_and_hours_with_breaks_between_shi
     ],
 )
 def test_a_fleet_that_cannot_be_fitted_is_named(published: dict[str, float], note: str) -> None:
-    assert fit_fleet(settings.load("taxi"), [rides(None)], published).notes[-1].startswith(note)
+    _, notes = fit_fleet(settings.load("taxi"), [rides(None)], published)
+    assert notes[-1].startswith(note)

@@ -65,7 +65,10 @@ def test_fitting_recovers_the_acceptance_model() -> None:
     chances = [built_in_behaviour(Accept(2, 3, *row, MODEL)) for row in zip(pay, pickup, trip, waited, strict=True)]
     taken = (rng.random(count) < np.array(chances)).astype(float)
     inputs = np.column_stack([np.ones(count), pay / (pickup + trip) * 3600, pickup / 60, waited / 60])
-    found, errors = fitting.logit(inputs, taken)
+    found = fitting.logit(inputs, taken)
+    # Standard errors from the Fisher information.
+    variances = np.array(chances) * (1 - np.array(chances))
+    errors = np.sqrt(np.diag(np.linalg.inv((inputs * variances[:, None]).T @ inputs)))
     truth = np.array([MODEL.intercept, MODEL.pay_per_hour, MODEL.pickup_minutes, MODEL.waited_minutes])
     assert (abs(found - truth) < 4 * errors).all()
     assert (errors < 0.2 * abs(truth) + 0.02).all()
@@ -96,21 +99,18 @@ def test_outside_work_occurs_at_the_configured_rate() -> None:
 
 
 @pytest.mark.full
-def test_a_fit_of_a_log_reports_its_sample_sizes(log_trace: Trace) -> None:
+def test_a_fit_of_a_log_recovers_the_behaviour_that_made_it(log_trace: Trace) -> None:
     found = fitting.fit(log_trace)
     made = settings.load("lively").couriers
-    assert found.behaviour.couriers.answer.median_s == pytest.approx(made.answer.median_s, rel=0.2)
-    assert found.behaviour.clients.boarding.median_s == pytest.approx(45.0, rel=0.25)
-    assert any(note.startswith("acceptance: logit on") for note in found.notes)
-    again = settings.parse(fitting.as_toml(found), "fitted")
-    assert again == found.behaviour
+    assert found.couriers.answer.median_s == pytest.approx(made.answer.median_s, rel=0.2)
+    assert found.clients.boarding.median_s == pytest.approx(45.0, rel=0.25)
+    assert found.couriers.acceptance.model == "logit"
 
 
 def test_a_trace_without_answers_keeps_the_preset_models(day: Trace) -> None:
     found = fitting.fit(day)
     fixed = settings.load("fixed")
-    assert (found.behaviour.couriers, found.behaviour.clients) == (fixed.couriers, fixed.clients)
-    assert len(found.notes) == 4
+    assert (found.couriers, found.clients) == (fixed.couriers, fixed.clients)
 
 
 @pytest.mark.parametrize(
