@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import Protocol
 
 import pyarrow as pa
 
@@ -96,37 +96,30 @@ class Source:
     actions: Callable[[], pa.Table] = field(default=ACTIONS.empty_table)
 
 
-class Format(Protocol):
-    """A trace format. ``mapping``: how its columns become those of the schema, for `gig trace formats`."""
+class Format(ABC):
+    """A trace format.
 
-    @property
-    def name(self) -> str:
-        """The name for --format."""
-        ...
+    ``name``: for --format. ``title``: its description in lists of formats. ``mapping``: how its columns become those of
+    the schema, for `gig trace formats`.
+    """
 
-    @property
-    def title(self) -> str:
-        """The description in lists of formats."""
-        ...
-
-    @property
-    def mapping(self) -> str:
-        """The explanation of how columns of the format become columns of the trace."""
-        ...
+    name: str
+    title: str
+    mapping: str
 
     @property
     def needed(self) -> tuple[str, ...]:
         """The columns that this format requires; empty if it is not a table."""
-        ...
+        return ()
 
-    def names_in(self, path: Path) -> set[str]:
+    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - only tables have columns
         """Return the names of a file's columns in lower case; empty if it is not a table."""
-        ...
+        return set()
 
+    @abstractmethod
     def recognises(self, path: Path) -> bool:
         """Return whether the file or folder seems to have this format."""
-        ...
 
+    @abstractmethod
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:
         """Open the trace. Raises TraceError for invalid files, at once or while batches are read."""
-        ...

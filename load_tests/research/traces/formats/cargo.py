@@ -8,11 +8,11 @@ import pyarrow as pa
 
 from load_tests.research.traces.cargo import CargoInstance, read_instance, second_us
 from load_tests.research.traces.schema import Tally, requests_table, shifts_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 
-class CargoFormat:
+class CargoFormat(Format):
     """A file NAME.instance, with the road network in the same folder."""
 
     name = "cargo"
@@ -20,12 +20,6 @@ class CargoFormat:
     mapping = """\
 request_time: EARLY, in seconds from 2016-01-01T00:00Z. Pickup and drop-off: the positions of ORIGIN and DEST in the
 road network. persons: Q. Shifts: each vehicle from its EARLY to the latest arrival of any customer."""
-
-    needed: tuple[str, ...] = ()
-
-    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
-        """Return the column names in lower case; empty for files that are not tables."""
-        return set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""

@@ -33,7 +33,7 @@ from load_tests.research.traces.columns import (
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import Tally, requests_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from load_tests.research.traces.time_columns import NO_SUCH_DAY, DateOrder, LocalTimes, local_times
 from load_tests.research.traces.zones import METRES_A_DEGREE
 from services.runtime.progress import ProgressCallback, ignore_progress
@@ -55,7 +55,7 @@ NEEDED = (
 OTHER_NAMES = {name.replace("centroid_", ""): name for name in NEEDED[2:]} | {"tips": "tip", "unique_key": "trip_id"}
 
 
-class ChicagoFormat:
+class ChicagoFormat(Format):
     """A CSV file of trips."""
 
     name = "chicago-tnp"

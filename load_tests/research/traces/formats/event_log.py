@@ -20,11 +20,11 @@ from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats.logged import KINDS, LoggedActions, LoggedCouriers, jobs_table
 from load_tests.research.traces.request_stops import stops_of_jobs
 from load_tests.research.traces.schema import STOPS, Tally
-from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 
-class EventLogFormat:
+class EventLogFormat(Format):
     """A market's event log in a file."""
 
     name = "log"
@@ -34,12 +34,6 @@ Each placed job is a request. Its recorded_ columns hold the times, the fare and
 last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are no requests.
 Each period online is a shift; a shift without an end in the log ends with the log. Each offer has its outcome, its pay,
 and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free texts."""
-
-    needed: tuple[str, ...] = ()
-
-    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
-        """Return the column names in lower case; empty for files that are not tables."""
-        return set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""

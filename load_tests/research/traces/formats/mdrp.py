@@ -8,11 +8,11 @@ import pyarrow as pa
 
 from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
 from load_tests.research.traces.schema import Tally, requests_table, shifts_table
-from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 
-class MdrpFormat:
+class MdrpFormat(Format):
     """A folder with orders, restaurants and shifts on a plane."""
 
     name = "mdrp"
@@ -21,12 +21,6 @@ class MdrpFormat:
 request_time: placement_time, in minutes from 2018-01-01T00:00Z. pickup_after: ready_time. client_id and pickup: the
 restaurant. Positions are metres on a plane. Shifts: on_time to off_time, from the courier's starting position. Travel
 times, service times and the guaranteed pay are those of the instance."""
-
-    needed: tuple[str, ...] = ()
-
-    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
-        """Return the column names in lower case; empty for files that are not tables."""
-        return set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""

@@ -15,7 +15,7 @@ from load_tests.research.traces.columns import FASTEST_COURIER_MPS, MAX_CAPACITY
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Row, named_rows
 from load_tests.research.traces.schema import SHIFTS, Tally, requests_table, table_of_rows
-from load_tests.research.traces.source import Judge, ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, Judge, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 Position = tuple[float, float]
@@ -44,17 +44,12 @@ class _Shift(NamedTuple):
     capacity: int | None
 
 
-class _Folder:
+class _Folder(Format):
     """A format whose traces are folders with the ``files`` of orders and of couriers."""
 
     name: str
     files: tuple[str, str]
     separator: str
-    needed: tuple[str, ...] = ()
-
-    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
-        """Return the column names in lower case; empty for files that are not tables."""
-        return set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""

@@ -18,7 +18,7 @@ from load_tests.research.traces.checks import DuplicateIds
 from load_tests.research.traces.columns import BATCH_ROWS, MAX_PERSONS, UNREADABLE, places_of, valid_rows
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import ACTIONS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally, table_of
-from load_tests.research.traces.source import Judge, Plane, ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, Judge, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 METADATA_FILE = "about.json"
@@ -33,7 +33,7 @@ FARTHEST = 1e9
 OPTIONAL = ("dropoff_before", "speed_mps", "capacity")
 
 
-class ParquetFormat:
+class ParquetFormat(Format):
     """A folder with one table each for requests, shifts and offers."""
 
     name = "parquet"
@@ -41,12 +41,6 @@ class ParquetFormat:
     mapping = f"""\
 {REQUEST_FILE}, {SHIFT_FILE} and {OFFER_FILE} have the schema itself, and {STOP_FILE} for intermediate stops.
 {ACTION_FILE}: quotes, ratings, contests and reviews, if there are any. {METADATA_FILE}: their origin."""
-
-    needed: tuple[str, ...] = ()
-
-    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
-        """Return the column names in lower case; empty for files that are not tables."""
-        return set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""

@@ -37,7 +37,7 @@ from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.request_stops import LOADS
 from load_tests.research.traces.schema import REQUESTS, STOPS, TIME, Tally, requests_table, shifts_table, stops_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 # --- Stops
@@ -109,7 +109,7 @@ OTHER_VEHICLES = {
 }
 
 
-class PlainCsvFormat:
+class PlainCsvFormat(Format):
     """A CSV file of requests, optionally with a second one of shifts."""
 
     name = "csv"

@@ -47,7 +47,7 @@ from load_tests.research.traces.formats.tlc_columns import (
     Reversals,
 )
 from load_tests.research.traces.schema import Tally, requests_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from load_tests.research.traces.time_columns import NO_SUCH_DAY, DateOrder, latest_before, local_times, shortest_trips
 from load_tests.research.traces.zones import MAX_ZONE, UNKNOWN_ZONE, ZonePoints
 from services.runtime.progress import ProgressCallback, ignore_progress
@@ -84,7 +84,7 @@ CENTRE, FARTHEST_DEGREES = (40.7, -74.0), 3.0
 
 
 @dataclass(frozen=True, slots=True)
-class TlcFormat:
+class TlcFormat(Format):
     """One kind of trip records. ``generations``: its columns over the years, the newest first."""
 
     name: str

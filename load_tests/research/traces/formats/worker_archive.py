@@ -16,7 +16,7 @@ import pyarrow as pa
 
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of, table_of_rows
-from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.analysis.archives.records import Outcome, Position, State, Trip, WorkRecords
 from services.runtime.progress import ProgressCallback
 
@@ -147,7 +147,7 @@ def _online_times(worker: WorkRecords) -> Iterator[tuple[int, int]]:
 # --- The format
 
 
-class WorkerArchiveFormat:
+class WorkerArchiveFormat(Format):
     """A ZIP file, a folder or a table that `gig worker-data` reads."""
 
     name = "worker-archive"
@@ -157,12 +157,6 @@ A request for each trip. Positions: those of the trip, else those of the online 
 only one end is known, the other is drawn at the recorded distance. Positions are rounded, then drawn within their
 square. Shifts: the online periods, by car; a break of less than 5 minutes does not end a shift. An archive without any
 positions cannot become a trace."""
-
-    needed: tuple[str, ...] = ()
-
-    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
-        """Return the column names in lower case; empty for files that are not tables."""
-        return set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path holds a file with a built-in layout."""
