@@ -6,7 +6,6 @@ that reason, the top-level imports are only the standard library and Ray.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
 from importlib.metadata import PackageNotFoundError, version
 from typing import Any
@@ -15,22 +14,6 @@ import ray
 
 # The results of a replay depend on these distributions.
 DISTRIBUTIONS = ("gig-dispatch", "highspy", "numpy", "ortools")
-REPORT_EVERY_S = 0.5
-
-
-class SharedProgress:
-    """A Ray actor that tracks the progress of each replay, from 0 to 1."""
-
-    def __init__(self) -> None:
-        self._shares: dict[str, float] = {}
-
-    def report(self, name: str, share: float) -> None:
-        """Set the progress of a replay."""
-        self._shares[name] = share
-
-    def total(self, names: Sequence[str]) -> float:
-        """Return the sum of the progress of these replays."""
-        return sum(self._shares.get(name, 0.0) for name in names)
 
 
 def installed_versions() -> dict[str, str]:
@@ -53,12 +36,11 @@ def _installed_code() -> str:
     return code_digest()
 
 
-def replay_on_node(expected: Mapping[str, str], code: str, inputs: Sequence[Any], name: str, progress: Any) -> Any:
+def replay_on_node(expected: Mapping[str, str], code: str, inputs: Sequence[Any]) -> Any:
     """Execute a run, and return its files by name.
 
     Returns an error message instead if this node's versions differ from ``expected``, or the hash of its sources from
-    ``code``. ``inputs``: Ray references to the run and its trace, which only gig-dispatch can unpickle. ``progress``:
-    the actor that receives the progress of ``name``.
+    ``code``. ``inputs``: Ray references to the run and its trace, which only gig-dispatch can unpickle.
     """
     found = installed_versions()
     for distribution, wanted in expected.items():
@@ -75,12 +57,4 @@ def replay_on_node(expected: Mapping[str, str], code: str, inputs: Sequence[Any]
     from load_tests.research.experiments.runs import execute_run_in_memory
 
     run, trace = ray.get(list(inputs))
-    next_report = 0.0
-
-    def report(share: float | None, text: str = "") -> None:  # noqa: ARG001 - the driver writes the text
-        nonlocal next_report
-        if time.monotonic() >= next_report:
-            next_report = time.monotonic() + REPORT_EVERY_S
-            progress.report.remote(name, share or 0.0)
-
-    return execute_run_in_memory(run, trace, report)
+    return execute_run_in_memory(run, trace)

@@ -8,13 +8,13 @@ from typing import Any
 
 import ray
 from ray import cloudpickle
-from ray.exceptions import GetTimeoutError, RayActorError, RayError, RayTaskError
+from ray.exceptions import RayError, RayTaskError
 
 from load_tests.research.experiments import ray_node
 from load_tests.research.experiments.design import Run
 from load_tests.research.experiments.provenance import code_digest
 from load_tests.research.experiments.runs import write_results
-from load_tests.research.experiments.workers import NEARLY, POLL_S, Advance, Workers
+from load_tests.research.experiments.workers import Advance, Workers
 from load_tests.research.traces.errors import ClusterError
 from load_tests.research.traces.reading import read_trace
 
@@ -33,33 +33,19 @@ class RayWorkers(Workers):
         self._versions = ray_node.installed_versions()
         self._traces: dict[Path, Any] = {}
         self._task = ray.remote(num_cpus=1, max_retries=RETRIES)(ray_node.replay_on_node)
-        self._progress = ray.remote(num_cpus=0, max_restarts=-1)(ray_node.SharedProgress).remote()
 
     def _replay(self, runs: Sequence[Run], advance: Advance) -> None:
         waiting = {self._submit(run): run for run in runs}
         while waiting:
-            finished, _ = ray.wait(list(waiting), num_returns=1, timeout=POLL_S)
-            for task in finished:
-                write_results(waiting.pop(task), _result(task))
-            advance(len(runs) - len(waiting), self._running(list(waiting.values())))
+            (task,), _ = ray.wait(list(waiting), num_returns=1)
+            write_results(waiting.pop(task), _result(task))
+            advance(len(runs) - len(waiting))
 
     def _submit(self, run: Run) -> Any:
         if run.trace not in self._traces:
             self._traces[run.trace] = ray.put(read_trace(run.trace))
         inputs = [ray.put(run), self._traces[run.trace]]
-        return self._task.remote(self._versions, code_digest(), inputs, _name(run), self._progress)
-
-    def _running(self, runs: Sequence[Run]) -> float:
-        """Return the sum of the progress of these runs; 0 while the progress actor moves to another node."""
-        try:
-            share: float = ray.get(self._progress.total.remote([_name(run) for run in runs]), timeout=POLL_S)
-        except (GetTimeoutError, RayActorError):
-            return 0.0
-        return share * NEARLY
-
-
-def _name(run: Run) -> str:
-    return str(run.folder)
+        return self._task.remote(self._versions, code_digest(), inputs)
 
 
 def _result(task: Any) -> dict[str, bytes]:

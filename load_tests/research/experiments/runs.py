@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from gzip import GzipFile
 from io import BytesIO
 from typing import Any, BinaryIO, cast
@@ -40,21 +41,18 @@ def is_done(run: Run) -> bool:
 def execute_run(run: Run, trace: Trace, progress: ProgressCallback = ignore_progress) -> None:
     """Replay the trace and write the results to the run's folder."""
     _empty_folder(run)
-    if run.keeps_log:
-        with open_log(run.folder / LOG, "wb") as log:
-            files = _replay(run, trace, log, progress)
-    else:
-        files = _replay(run, trace, progress=progress)
+    with open_log(run.folder / LOG, "wb") if run.keeps_log else nullcontext() as log:
+        files = _replay(run, trace, log, progress)
     _write(run, files)
 
 
-def execute_run_in_memory(run: Run, trace: Trace, progress: ProgressCallback = ignore_progress) -> dict[str, bytes]:
+def execute_run_in_memory(run: Run, trace: Trace) -> dict[str, bytes]:
     """Replay the trace and return the files of the results by name, for ``write_results`` on another machine."""
     if not run.keeps_log:
-        return _replay(run, trace, progress=progress)
+        return _replay(run, trace)
     compressed = BytesIO()
     with GzipFile(fileobj=compressed, mode="wb") as log:
-        files = _replay(run, trace, cast(BinaryIO, log), progress)
+        files = _replay(run, trace, cast(BinaryIO, log))
     return {LOG: compressed.getvalue()} | files
 
 

@@ -170,7 +170,7 @@ def test_a_node_with_another_version_is_named(cluster: Cluster, day: Path, tmp_p
 
 def test_a_node_with_other_code_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ray.util.get_node_ip_address", lambda: "10.0.0.7")
-    refusal = ray_node.replay_on_node(ray_node.installed_versions(), "another hash", [], "run", None)
+    refusal = ray_node.replay_on_node(ray_node.installed_versions(), "another hash", [])
     assert refusal.startswith("the Ray node 10.0.0.7 has other source code")
 
 
