@@ -68,7 +68,7 @@ class CargoInstance:
 
 def read_instance(path: Path) -> CargoInstance:
     """Read an instance and its road network. Raises TraceError with file and line."""
-    lines = _lines(path)
+    lines = read_lines(path)
     if len(lines) < 4 or not lines[2].startswith("VEHICLES") or not lines[3].startswith("CUSTOMERS"):
         raise TraceError(f"{path}: must begin with name, network, VEHICLES and CUSTOMERS")
     vehicles, customers = [], []
@@ -135,7 +135,8 @@ def read_roads(rnet: Path, edges: Path) -> RoadGraph:
     return RoadGraph(positions[:, 0].copy(), positions[:, 1].copy(), graph, SPEED_MPS)
 
 
-def _lines(path: Path) -> list[str]:
+def read_lines(path: Path) -> list[str]:
+    """Return the lines of a text file, without spaces at their ends. Raises TraceError."""
     try:
         return [line.strip() for line in path.read_text("utf-8-sig").splitlines()]
     except (OSError, UnicodeDecodeError) as error:

@@ -29,7 +29,7 @@ from gig.v1.courier_service_pb2 import GoOnlineRequest, ReportProgressRequest
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.research.simulation.engine import Action, Priority, Simulation
 from load_tests.research.simulation.instances.log_summary import log_summary
-from load_tests.research.traces.cargo import DAY_START_US, CargoInstance, Customer, Vehicle, second_us
+from load_tests.research.traces.cargo import DAY_START_US, CargoInstance, Customer, Vehicle, read_lines, second_us
 from load_tests.research.traces.errors import TraceError
 from services.runtime.progress import ProgressCallback, ignore_progress
 
@@ -213,12 +213,8 @@ def write_routes(waypoints: Iterable[Waypoint], folder: Path) -> None:
 def read_routes(folder: Path) -> list[Waypoint]:
     """Read the routes file of a folder. Raises TraceError that names the file and line."""
     path = folder / ROUTES
-    try:
-        lines = path.read_text("utf-8-sig").splitlines()[1:]
-    except (OSError, UnicodeDecodeError) as error:
-        raise TraceError(f"{path}: cannot be read: {error}") from error
     points = []
-    for number, line in enumerate(lines, start=2):
+    for number, line in enumerate(read_lines(path)[1:], start=2):
         try:
             vehicle, at_s, node, action, customer = line.split()
             points.append(Waypoint(vehicle, float(at_s), int(node), action, "" if customer == "." else customer))

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby
 from math import ceil
+from operator import attrgetter
 
 import numpy as np
 
@@ -42,7 +43,7 @@ def violations(instance: CargoInstance, points: list[Waypoint], limits: Limits) 
     vehicles = {vehicle.name: vehicle for vehicle in instance.vehicles}
     customers = {customer.name: customer for customer in instance.customers}
     broken = []
-    for name, route in groupby(sorted(points, key=_vehicle), key=_vehicle):
+    for name, route in groupby(sorted(points, key=attrgetter("vehicle")), key=attrgetter("vehicle")):
         if name not in vehicles:
             broken.append(f"vehicle {name}: not in the instance")
             continue
@@ -50,10 +51,6 @@ def violations(instance: CargoInstance, points: list[Waypoint], limits: Limits) 
         broken += _check_speed(instance, vehicles[name], stops)
         broken += _check_seats(vehicles[name], customers, stops)
     return [*broken, *_check_customers(instance, customers, points, limits)]
-
-
-def _vehicle(point: Waypoint) -> str:
-    return point.vehicle
 
 
 def _check_speed(instance: CargoInstance, vehicle: Vehicle, stops: list[Waypoint]) -> Iterator[str]:

@@ -5,14 +5,14 @@ It is stricter than the official evaluator, which does not check that a drop-off
 
 from __future__ import annotations
 
-import math
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from load_tests.research.simulation.instances.mdrp import ASSIGNMENTS, COURIERS, ORDERS
-from load_tests.research.traces.errors import TraceError
-from load_tests.research.traces.mdrp import LARGEST, Instance
+from load_tests.research.traces.cargo import read_lines
+from load_tests.research.traces.mdrp import Instance, Row
 
 # Times are whole or half minutes; this covers rounding in their decimal form.
 TOLERANCE = 1e-6
@@ -58,40 +58,18 @@ class Solution:
 def read_solution(folder: Path) -> Solution:
     """Read the three files of a solution. Raises TraceError that names the file and line."""
     assignments = [
-        Assignment(row.number(0), row.number(1), row.text(2), tuple(row.fields[3:]))
-        for row in _lines(folder / ASSIGNMENTS)
+        Assignment(row.number("assigned"), row.number("pickup"), row.text("courier"), tuple(row.text("orders").split()))
+        for row in _rows(folder / ASSIGNMENTS, "assigned", "pickup", "courier", "orders")
     ]
     orders = {
-        row.text(0): Served(row.number(3), row.number(4), row.text(5))
-        for row in _lines(folder / ORDERS)
-        if row.text(5) != "nan"
+        row.text("order"): Served(row.number("pickup"), row.number("dropoff"), row.text("courier"))
+        for row in _rows(folder / ORDERS, "order", "placement", "ready", "pickup", "dropoff", "courier")
+        if row.text("courier") != "nan"
     }
     moves: dict[str, list[Move]] = defaultdict(list)
-    for row in _lines(folder / COURIERS):
-        moves[row.text(0)].append(Move(row.number(1), row.text(2), row.text(3)))
+    for row in _rows(folder / COURIERS, "courier", "departure", "origin", "destination"):
+        moves[row.text("courier")].append(Move(row.number("departure"), row.text("origin"), row.text("destination")))
     return Solution(assignments, orders, dict(moves))
-
-
-@dataclass(frozen=True, slots=True)
-class _Line:
-    """One line of a file, split into columns."""
-
-    where: str
-    fields: list[str]
-
-    def text(self, column: int) -> str:
-        if column >= len(self.fields):
-            raise TraceError(f"{self.where}: column {column + 1} is missing")
-        return self.fields[column]
-
-    def number(self, column: int) -> float:
-        try:
-            value = float(self.text(column))
-        except ValueError:
-            value = math.nan
-        if not abs(value) <= LARGEST:
-            raise TraceError(f"{self.where}: column {column + 1} must be a number, not {self.text(column)[:40]!r}")
-        return value
 
 
 def violations(instance: Instance, solution: Solution) -> list[str]:
@@ -201,10 +179,9 @@ def _check_route(
     return broken
 
 
-def _lines(path: Path) -> list[_Line]:
-    try:
-        with path.open(encoding="utf-8-sig") as file:
-            rows = enumerate(list(file)[1:], start=2)
-            return [_Line(f"{path}, line {number}", line.split()) for number, line in rows if line.strip()]
-    except (OSError, UnicodeDecodeError) as error:
-        raise TraceError(f"{path}: cannot be read: {error}") from error
+def _rows(path: Path, *columns: str) -> Iterator[Row]:
+    """Yield the lines after the header. Spaces separate the columns, and the last one takes the rest of its line."""
+    for number, line in enumerate(read_lines(path)[1:], start=2):
+        if line:
+            cells = line.split(maxsplit=len(columns) - 1)
+            yield Row(f"{path}, line {number}", dict(zip(columns, cells, strict=False)))
