@@ -30,20 +30,10 @@ PURPOSE = b"tables"
 HEX_DIGITS = 20
 
 
-class TablePseudonyms:
-    """Replaces ids by pseudonyms: 80 bits of SHA-256, keyed with the market's secret."""
-
-    def __init__(self, secret: bytes) -> None:
-        self._key = hashlib.sha256(secret + PURPOSE).digest()
-        self._known: dict[str, str] = {}
-
-    def __call__(self, person_id: str) -> str:
-        """Return the pseudonym of a person."""
-        found = self._known.get(person_id)
-        if found is None:
-            digest = hashlib.sha256(self._key + person_id.encode()).hexdigest()
-            found = self._known[person_id] = f"p-{digest[:HEX_DIGITS]}"
-        return found
+def pseudonym_of(secret: bytes, person_id: str) -> str:
+    """Return the pseudonym of a person: 80 bits of SHA-256, keyed with the market's secret."""
+    key = hashlib.sha256(secret + PURPOSE).digest()
+    return f"p-{hashlib.sha256(key + person_id.encode()).hexdigest()[:HEX_DIGITS]}"
 
 
 # --- Files
@@ -89,7 +79,6 @@ class TableFile:
     def __init__(self, table: Table, output: Output) -> None:
         self._output, self._table = output, table
         self._schema = pa.schema([(column.name, ARROW[column.type]) for column in table.columns])
-        self._pseudonym = None if output.secret is None else TablePseudonyms(output.secret)
         path = output.folder / f"{table.name}.{output.format.value}"
         if output.format is Format.CSV:
             self._writer: Any = pa_csv.CSVWriter(path, self._schema)
@@ -100,12 +89,12 @@ class TableFile:
 
     def write(self, arrays: Arrays) -> None:
         """Write the rows whose time is in the range. ``arrays``: all columns but the market; others are ignored."""
-        output, pseudonym = self._output, self._pseudonym
+        output, secret = self._output, self._output.secret
         columns = [pa.repeat(output.market_id, len(arrays[self._table.time]))]
         for column in self._table.columns[1:]:
             values = arrays[column.name].cast(ARROW[column.type])
-            if column.person and pseudonym is not None:
-                values = mapped(values, lambda person: person and pseudonym(person), values.type)
+            if column.person and secret is not None:
+                values = mapped(values, lambda person: person and pseudonym_of(secret, person), values.type)
             columns.append(values)
         rows = pa.Table.from_arrays(columns, schema=self._schema)
         # Rows without a time are in no range.

@@ -73,10 +73,8 @@ class EventRows:
     def finish(self) -> None:
         """Add the rows of open offers, ratings and reviews, in their state at the end of the log."""
         self._offers.extend((offer, b"") for offer in self._open_offers.values())
-        for rating in self._last_ratings.values():
-            self._ratings.add(rating)
-        for review in self._last_reviews.values():
-            self._reviews.add(review)
+        self._ratings.extend(self._last_ratings.values())
+        self._reviews.extend(self._last_reviews.values())
 
     def _add_money(self, event: events_pb.Event, kind: str, body: Any) -> None:
         postings = with_sentences(body.postings)
