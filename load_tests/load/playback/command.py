@@ -184,6 +184,8 @@ def mapping(ids: Sequence[str], kind: str) -> dict[str, str]:
 MARKET = "load"
 # One call in a thousand.
 ERROR_BUDGET = 0.001
+# Wall-clock seconds between a courier's positions.
+POSITION_EVERY_S = 5.0
 
 TraceFile = Annotated[Path, typer.Option("--trace", metavar="PATH", help="A trace in any format.")]
 Target = Annotated[
@@ -194,11 +196,9 @@ Speed = Annotated[float, typer.Option(min=0.01, max=10_000, help="Trace seconds 
 Seconds = Annotated[
     float | None, typer.Option(min=1, help="Stop placing jobs after this many seconds.", show_default="whole trace")
 ]
-PositionEvery = Annotated[float, typer.Option("--ping-every", min=0.05, help="Seconds between a courier's positions.")]
 ExtraCouriers = Annotated[
     int, typer.Option(min=0, max=100_000, help="More couriers than the trace has, each with a stream and positions.")
 ]
-ErrorBudget = Annotated[float, typer.Option(min=0.0, max=1.0, help="Share of calls that may fail or be refused.")]
 BehaviourName = Annotated[str, typer.Option(help="How people behave: a preset or a TOML file.")]
 Seed = Annotated[int, typer.Option(help="Random seed.")]
 Out = Annotated[
@@ -216,9 +216,7 @@ def load(
     key: Key = None,
     speed: Speed = 10.0,
     seconds: Seconds = None,
-    position_every: PositionEvery = 5.0,
     extra_couriers: ExtraCouriers = 0,
-    error_budget: ErrorBudget = ERROR_BUDGET,
     behaviour: BehaviourName = "lively",
     seed: Seed = 1,
     out: Out = None,
@@ -245,10 +243,10 @@ def load(
             fail("this trace has positions on a plane; a server needs positions on the globe", USAGE)
         day, mapped = _with_allowed_ids(prepare(recorded, people, seed))
         wallet = Wallet(issuer_of(key, settings), settings.named_market) if target else Wallet(Issuer(new_key()))
-        plan = LoadPlan(target or "", wallet, day, people, seed, speed, position_every, seconds, extra_couriers)
+        plan = LoadPlan(target or "", wallet, day, people, seed, speed, POSITION_EVERY_S, seconds, extra_couriers)
         log = settings if "flag" in (settings.origin("database_url"), settings.origin("data_dir")) else None
         result, violations = _run(plan, policy, log)
-    summary = _summary_of(plan, result, violations) | {"error_budget": error_budget}
+    summary = _summary_of(plan, result, violations) | {"error_budget": ERROR_BUDGET}
     summary["ids_mapped"] = asdict(mapped) if mapped else None
     summary["wrong"] = problems_of(summary)
     if out is not None:

@@ -64,9 +64,7 @@ def compare(
     out: str | Path | None = None,
     processes: int | None = None,
     ray: str | None = None,
-    market_zones: str | Path | None = None,
     roads: str | Path | None = None,
-    own_travel: bool = False,
     logs: bool = False,
 ) -> Results:
     """Replay a trace under each variant with the same seeds, and compare each with the first, as `gig replay` does.
@@ -81,8 +79,7 @@ def compare(
       needs ``if __name__ == "__main__":``.
     - ``ray``: run the replays on a Ray cluster: "local", "auto" or an address. After your own ``ray.init``, they
       run on that cluster.
-    - ``market_zones``: the market's zones, as a GeoJSON file. ``roads``: a network from `gig travel roads`.
-    - ``own_travel``: each policy uses its own travel model, and not that of the trace.
+    - ``roads``: a network from `gig travel roads`.
     - ``logs``: keep the event log of each replay in ``out``.
 
     Raises TraceError, PolicyError, PluginError or ExperimentError. Warns if the results may mislead.
@@ -94,14 +91,7 @@ def compare(
     """
     _end_if_imported_by_worker()
     check_arguments(trace, variants, processes, ray)
-    conditions = preparing.Conditions(
-        _seeds(seeds),
-        behaviour_name(behaviour),
-        own_travel,
-        logs,
-        _path("market_zones", market_zones),
-        _path("roads", roads),
-    )
+    conditions = preparing.Conditions(_seeds(seeds), behaviour_name(behaviour), logs, _path("roads", roads))
     folder = Folder(_path("out", out))
     copy, day = preparing.copy_trace(trace if isinstance(trace, Trace) else Path(trace), folder.path)
     found: list[str] = []

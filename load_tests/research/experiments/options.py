@@ -39,14 +39,6 @@ Ray = Annotated[
 Out = Annotated[
     Path, typer.Option(help="Folder for the results, created if missing. Finished replays there are reused.")
 ]
-MarketZones = Annotated[
-    Path | None,
-    typer.Option(
-        "--market-zones",
-        help="The market's zones, a GeoJSON document as for `gig serve --zones`: service area, queues, surge.",
-        show_default="none",
-    ),
-]
 RoadsPath = Annotated[
     Path | None,
     typer.Option(

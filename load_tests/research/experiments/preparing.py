@@ -1,4 +1,4 @@
-"""Prepare the inputs of an experiment: the trace, policies, behaviour and zones; and check them."""
+"""Prepare the inputs of an experiment: the trace, policies, behaviour and roads; and check them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ import typer
 from dispatcher import policy as policies
 from dispatcher.core.plugins import KINDS, PluginError, Plugins
 from geo.travel.roads.table import RoadTable
-from geo.zones.documents import ZoneError, read_document
-from geo.zones.geojson import zones_from_geojson
 from load_tests.research.experiments.design import Experiment, Variant
 from load_tests.research.experiments.reactions import reaction_warnings, varied_fields
 from load_tests.research.simulation.behaviour import settings as behaviours
@@ -24,7 +22,7 @@ from load_tests.research.simulation.replay.day import require_requests
 from load_tests.research.simulation.replay.scenario import adapt_policy, supply_warnings
 from load_tests.research.simulation.replay.travel import coverage_warnings, travel_of
 from load_tests.research.simulation.replay.usual_prices import check_currency
-from load_tests.research.traces.errors import ExperimentError, TraceError
+from load_tests.research.traces.errors import ExperimentError
 from load_tests.research.traces.formats import CITY_ZONES
 from load_tests.research.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.research.traces.reading import DEFAULT_OPTIONS, Trace, open_trace, read_trace
@@ -45,9 +43,7 @@ class Conditions:
 
     seeds: tuple[int, ...]
     behaviour: str | None
-    own_travel: bool
     logs: bool
-    market_zones: Path | None
     roads: Path | None
 
 
@@ -69,10 +65,8 @@ def checked_experiment(
         chosen,
         behaviour_for(trace, conditions.behaviour),
         conditions.seeds,
-        conditions.own_travel,
-        conditions.logs,
-        read_market_zones(conditions.market_zones),
-        read_roads(conditions.roads),
+        keeps_logs=conditions.logs,
+        roads=read_roads(conditions.roads),
     )
     check(experiment, trace, warn)
     return experiment
@@ -162,15 +156,3 @@ def read_roads(path: Path | None) -> RoadTable | None:
         return None if path is None else open_roads(path.absolute())
     except SettingsError as error:
         raise ExperimentError(str(error)) from error
-
-
-def read_market_zones(file: Path | None) -> str:
-    """Return a zone document with its repairs, or an empty string without a file. Raises TraceError."""
-    if file is None:
-        return ""
-    try:
-        return zones_from_geojson(read_document(file)).document
-    except OSError as error:
-        raise TraceError(f"{file}: {error.strerror or error}") from error
-    except ZoneError as error:
-        raise TraceError(f"{file}: {'; '.join(error.sentences)}") from error

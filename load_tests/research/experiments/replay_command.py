@@ -15,7 +15,6 @@ from load_tests.research.experiments.design import Experiment, planned_runs
 from load_tests.research.experiments.experiment import run_experiment, summary_of
 from load_tests.research.experiments.options import (
     BehaviourName,
-    MarketZones,
     Out,
     Processes,
     Ray,
@@ -82,7 +81,6 @@ Seeds = Annotated[int | None, typer.Option(min=1, max=10_000, help="Replays of e
 Vehicles = Annotated[
     int | None, typer.Option(min=1, help="For cargo: use only the first N vehicles.", show_default="all")
 ]
-OwnTravel = Annotated[bool, typer.Option(help="Let policies use their own travel models, not that of the trace.")]
 Logs = Annotated[bool, typer.Option(help="Keep the event log of each replay.")]
 Daily = Annotated[bool, typer.Option(help="Replay each calendar day by itself, into a folder named by its date.")]
 TimeZone = Annotated[
@@ -101,13 +99,11 @@ def replay(
     ray: Ray = None,
     format_name: FormatName = None,
     zones: Zones = None,
-    market_zones: MarketZones = None,
     since: Since = None,
     until: Until = None,
     daily: Daily = False,
     time_zone: TimeZone = None,
     vehicles: Vehicles = None,
-    own_travel: OwnTravel = False,
     roads: RoadsPath = None,
     logs: Logs = False,
     as_json: options.Json = False,
@@ -144,7 +140,7 @@ def replay(
                 USAGE,
             )
         folder, trace = copy_trace(path, out, format_name, read_options(zones, 0, since, until))
-        conditions = Conditions(tuple(range(1, (seeds or 1) + 1)), behaviour, own_travel, logs, market_zones, roads)
+        conditions = Conditions(tuple(range(1, (seeds or 1) + 1)), behaviour, logs, roads)
         experiment = checked_experiment(folder, trace, variants(chosen or [default_policy(trace.metadata)]), conditions)
         error = travel_error(trace, experiment.roads)
         if not as_json:

@@ -106,7 +106,7 @@ def test_wrong_inputs_are_named() -> None:
         (research.read_trace, {"path": "day"}, "path zones since until"),
         (research.load_policy, {}, "name changes"),
         (research.replay, {"trace": TRACE}, "variant seed behaviour out"),
-        (research.compare, {"trace": TRACE, "variants": ["plain"]}, "trace behaviour market_zones roads processes"),
+        (research.compare, {"trace": TRACE, "variants": ["plain"]}, "trace behaviour roads processes"),
         (research.environment, {"trace": TRACE, "reward": "service_rate"}, "trace variant behaviour reward jobs"),
     ],
 )
