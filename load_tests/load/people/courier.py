@@ -249,10 +249,8 @@ class CourierApp:
 
     def _update_job(self, job: job_pb.Job) -> None:
         if job.state in HELD:
-            self._run.tally.accepted += job.job_id not in self._jobs
             self._jobs[job.job_id] = job
         elif self._jobs.pop(job.job_id, None) is not None and job.state == job_pb.JOB_STATE_COMPLETED:
-            self._run.tally.completed += 1
             self._run.on_completed(job, self.courier_id)
 
     def _update_plan(self, courier: pb.Courier) -> None:

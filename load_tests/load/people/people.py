@@ -8,7 +8,6 @@ import grpc
 
 from load_tests.load.people.wallet import Wallet
 from services.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Retries, Server
-from services.client.errors import LOST_WHILE_WRITING
 
 # Connect again soon after a restart; by default, gRPC waits up to two minutes.
 RECONNECT = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
@@ -23,7 +22,6 @@ CUT = frozenset({grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED,
 BUSY = frozenset({grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED})
 # These codes mean that the server was unavailable or overloaded.
 AWAY = CUT | BUSY
-RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 def retries(codes: frozenset[grpc.StatusCode]) -> Retries:
@@ -59,16 +57,3 @@ class People:
         if client is None:
             client = self._known[role, name] = kind(self._server, name, self._wallet.token(role, name))
         return client
-
-
-def is_cut(error: grpc.aio.AioRpcError) -> bool:
-    """Return whether the connection failed, so that the same request may be sent again."""
-    return error.code() in RETRIED or error.details() == LOST_WHILE_WRITING
-
-
-def is_away(error: grpc.aio.AioRpcError) -> bool:
-    """Return whether the server was unreachable, overloaded or shutting down.
-
-    A server that shuts down cancels the calls that are in progress.
-    """
-    return is_cut(error) or error.code() in (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.CANCELLED)

@@ -51,8 +51,6 @@ class CourierTally:
     """Counts over all couriers of a run."""
 
     offers: int = 0
-    accepted: int = 0
-    completed: int = 0
     # Position updates.
     positions: int = 0
     # By kind of message and reason: how many messages the server refused.

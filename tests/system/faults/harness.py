@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import grpc
 import numpy as np
 from typer.testing import CliRunner
 
@@ -20,6 +21,7 @@ from load_tests.load.people.scenario import POLL_S, LoadScenario
 from load_tests.load.processes.server import ServerProcess, data_directory
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.main import app
+from services.client.errors import LOST_WHILE_WRITING
 from services.local.nats import free_port
 from services.local.postgres import EmbeddedPostgres, postmaster_pid
 from tests.support.patience import patient_policy
@@ -140,3 +142,19 @@ async def fault_scenario(
         if postgres is not None:
             postgres.stop()
         shutil.rmtree(folder, ignore_errors=True)
+
+
+RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+
+
+def is_cut(error: grpc.aio.AioRpcError) -> bool:
+    """Return whether the connection failed, so that the same request may be sent again."""
+    return error.code() in RETRIED or error.details() == LOST_WHILE_WRITING
+
+
+def is_away(error: grpc.aio.AioRpcError) -> bool:
+    """Return whether the server was unreachable, overloaded or shutting down.
+
+    A server that shuts down cancels the calls that are in progress.
+    """
+    return is_cut(error) or error.code() in (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.CANCELLED)

@@ -16,9 +16,9 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from load_tests.load.people.people import is_away, is_cut
 from tests.support.signing import caller, signed_channel
 from tests.support.stream import place_request
+from tests.system.faults.harness import is_away, is_cut
 from tests.system.in_process import NO_LIMITS, ServerTask, serving
 
 # Ends the connections of others to the test's database.

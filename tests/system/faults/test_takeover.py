@@ -12,12 +12,11 @@ import grpc
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from load_tests.load.people.people import is_cut
 from load_tests.load.processes.server import UNLIMITED, ServerProcess, scratch_directory
 from tests.support.hosting import market_host
 from tests.support.signing import plant, signed_channel
 from tests.support.stream import place_request
-from tests.system.faults.harness import gig
+from tests.system.faults.harness import gig, is_cut
 
 # Acknowledged jobs before the kill. More are in progress at that moment.
 JOBS = 100
