@@ -26,7 +26,7 @@ from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import replay_day
 from load_tests.research.traces.manhattan_data import data_folder
-from load_tests.research.traces.schema import OFFERS, Tally, requests_table, shifts_table
+from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS, Tally, table_of
 from load_tests.research.traces.source import TraceMetadata
 
 # A Friday, at 18:00 in New York.
@@ -79,7 +79,9 @@ def trace_of(rides: Rides, homes: Floats) -> research.Trace:
         "vehicle": ["car"] * couriers,
     }
     metadata = TraceMetadata("study", "generated", "drawn for a study", shifts_recorded=True)
-    return research.Trace(metadata, requests_table(requests), shifts_table(shifts), OFFERS.empty_table(), Tally(count))
+    return research.Trace(
+        metadata, table_of(REQUESTS, requests), table_of(SHIFTS, shifts), OFFERS.empty_table(), Tally(count)
+    )
 
 
 def replay(trace: research.Trace, changes: Mapping[str, Any], behaviour: Behaviour, seed: int) -> Record:

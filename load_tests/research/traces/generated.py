@@ -8,7 +8,7 @@ import pyarrow as pa
 from dispatcher.core.times import HOUR_US, SECOND
 from geo.units import Floats, Ints
 from load_tests.research.traces.reading import Trace
-from load_tests.research.traces.schema import OFFERS, Tally, requests_table, shifts_table, stops_table
+from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS, STOPS, Tally, table_of
 from load_tests.research.traces.source import TraceMetadata
 
 # Monday 2026-01-05, 00:00 UTC.
@@ -60,7 +60,8 @@ def generated_day(
     )
     return Trace(
         metadata,
-        requests_table(
+        table_of(
+            REQUESTS,
             {
                 "request_id": [f"job-{number}" for number in range(requests)],
                 "kind": ["ride"] * requests,
@@ -70,9 +71,10 @@ def generated_day(
                 "pickup_longitude": pickup[:, 1],
                 "dropoff_latitude": dropoff[:, 0],
                 "dropoff_longitude": dropoff[:, 1],
-            }
+            },
         ),
-        shifts_table(
+        table_of(
+            SHIFTS,
             {
                 "courier_id": [f"courier-{number}" for number in range(couriers)],
                 "online_time": begin,
@@ -80,7 +82,7 @@ def generated_day(
                 "latitude": homes[:, 0],
                 "longitude": homes[:, 1],
                 "vehicle": ["car"] * couriers,
-            }
+            },
         ),
         OFFERS.empty_table(),
         Tally(rows=requests),
@@ -95,13 +97,14 @@ def _stops(rng: np.random.Generator, pickup: Floats, dropoff: Floats, share: flo
     number = np.arange(ride.size) - np.repeat(np.cumsum(count) - count, count)
     progress = ((number + 1) / (count[ride] + 1))[:, None]
     places = pickup[ride] + progress * (dropoff - pickup)[ride] + rng.normal(0, 0.2, (ride.size, 2)) * np.array(SPREAD)
-    return stops_table(
+    return table_of(
+        STOPS,
         {
             "request_id": [f"job-{row}" for row in ride.tolist()],
             "latitude": places[:, 0],
             "longitude": places[:, 1],
             "service_s": rng.uniform(*STOP_S, ride.size),
-        }
+        },
     )
 
 

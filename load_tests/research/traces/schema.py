@@ -147,26 +147,6 @@ class Tally:
         return self.rows - sum(self.dropped.values())
 
 
-def requests_table(columns: Mapping[str, Any]) -> pa.Table:
-    """Return a table of requests from the given columns; the others are null, or 0 for ``persons``."""
-    return table_of(REQUESTS, columns)
-
-
-def shifts_table(columns: Mapping[str, Any]) -> pa.Table:
-    """Return a table of shifts."""
-    return table_of(SHIFTS, columns)
-
-
-def offers_table(columns: Mapping[str, Any]) -> pa.Table:
-    """Return a table of offers."""
-    return table_of(OFFERS, columns)
-
-
-def stops_table(columns: Mapping[str, Any]) -> pa.Table:
-    """Return a table of stops between pickup and drop-off."""
-    return table_of(STOPS, columns)
-
-
 def table_of_rows(schema: pa.Schema, rows: Sequence[Sequence[Any]]) -> pa.Table:
     """Return a table from rows with the schema's first columns, as in ``table_of``. Times are in microseconds."""
     columns = zip(*rows, strict=True) if rows else ([] for _ in schema)

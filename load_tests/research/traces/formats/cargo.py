@@ -7,7 +7,7 @@ from pathlib import Path
 import pyarrow as pa
 
 from load_tests.research.traces.cargo import CargoInstance, read_instance, second_us
-from load_tests.research.traces.schema import Tally, requests_table, shifts_table
+from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of
 from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
@@ -38,7 +38,8 @@ def _requests(instance: CargoInstance) -> pa.Table:
     customers, roads = instance.customers, instance.roads
     origins = [customer.origin for customer in customers]
     destinations = [customer.destination for customer in customers]
-    return requests_table(
+    return table_of(
+        REQUESTS,
         {
             "request_id": [customer.name for customer in customers],
             "kind": ["ride"] * len(customers),
@@ -49,7 +50,7 @@ def _requests(instance: CargoInstance) -> pa.Table:
             "dropoff_latitude": roads.latitude[destinations],
             "dropoff_longitude": roads.longitude[destinations],
             "persons": [customer.seats for customer in customers],
-        }
+        },
     )
 
 
@@ -57,7 +58,8 @@ def _shifts(instance: CargoInstance) -> pa.Table:
     end = max((customer.late for customer in instance.customers), default=0.0)
     vehicles = [vehicle for vehicle in instance.vehicles if vehicle.early < end]
     nodes = [vehicle.node for vehicle in vehicles]
-    return shifts_table(
+    return table_of(
+        SHIFTS,
         {
             "courier_id": [vehicle.name for vehicle in vehicles],
             "online_time": [second_us(vehicle.early) for vehicle in vehicles],
@@ -65,5 +67,5 @@ def _shifts(instance: CargoInstance) -> pa.Table:
             "latitude": instance.roads.latitude[nodes],
             "longitude": instance.roads.longitude[nodes],
             "vehicle": ["car"] * len(vehicles),
-        }
+        },
     )

@@ -32,7 +32,7 @@ from load_tests.research.traces.columns import (
 )
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.research.traces.errors import TraceError
-from load_tests.research.traces.schema import Tally, requests_table
+from load_tests.research.traces.schema import REQUESTS, Tally, table_of
 from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from load_tests.research.traces.time_columns import NO_SUCH_DAY, DateOrder, LocalTimes, local_times
 from load_tests.research.traces.zones import METRES_A_DEGREE
@@ -142,7 +142,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
         for name in ("fare", "tip"):
             if name in table.column_names:
                 columns[f"recorded_{name}_minor"] = cents_of(kept[name], f"recorded_{name}_minor", tally)
-        return requests_table(columns)
+        return table_of(REQUESTS, columns)
 
 
 def _invalid_rows(start: LocalTimes, duration_s: Floats, ends: Floats, metres: Floats) -> Iterator[tuple[str, Any]]:

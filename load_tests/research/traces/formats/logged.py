@@ -29,7 +29,7 @@ from load_tests.research.traces.actions import (
     Role,
     actions_table,
 )
-from load_tests.research.traces.schema import offers_table, requests_table, shifts_table
+from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS, table_of, table_of_rows
 
 # --- Jobs
 
@@ -66,7 +66,7 @@ def jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
     for end in ("pickup", "dropoff"):
         for axis in ("latitude", "longitude"):
             columns[f"{end}_{axis}"] = [getattr(getattr(job.spec, end).position, axis) for job in jobs]
-    return requests_table(columns)
+    return table_of(REQUESTS, columns)
 
 
 def _where(mask: Sequence[bool], values: Sequence[Any]) -> list[Any]:
@@ -181,12 +181,6 @@ class LoggedActions:
 
 VEHICLE_NAMES = {value: name for value, name in value_names(types_pb.VehicleType).items() if value}
 OUTCOMES = value_names(courier_pb.OfferOutcome)
-SHIFT_NAMES = ("courier_id", "online_time", "offline_time", "latitude", "longitude", "vehicle")
-OFFER_NAMES = (
-    *("offer_id", "courier_id", "job_id", "make_time", "answer_time"),
-    *("outcome", "pay_minor", "pickup_s", "trip_s", "waited_s"),
-)
-Rows = dict[str, list[Any]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,16 +200,16 @@ class LoggedCouriers:
     _free_us: dict[str, int] = field(default_factory=dict)
     # By offer id: an open offer, and the seconds that its courier had waited for it.
     _open: dict[str, tuple[offer_pb.Offer, float]] = field(default_factory=dict)
-    _shifts: Rows = field(default_factory=dict)
-    _offers: Rows = field(default_factory=dict)
+    _shifts: list[tuple[Any, ...]] = field(default_factory=list)
+    _offers: list[tuple[Any, ...]] = field(default_factory=list)
 
     def shifts(self) -> pa.Table:
         """Return the shifts that have ended."""
-        return shifts_table(self._shifts)
+        return table_of_rows(SHIFTS, self._shifts)
 
     def offers(self) -> pa.Table:
         """Return the offers that have an outcome."""
-        return offers_table(self._offers)
+        return table_of_rows(OFFERS, self._offers)
 
     def free(self, courier_id: str, now_us: int) -> None:
         """Record that a courier has no job from now on."""
@@ -233,7 +227,7 @@ class LoggedCouriers:
         shift = self._online.pop(courier_id)
         if shift.online_us < now_us:
             row = (courier_id, shift.online_us, now_us, shift.latitude, shift.longitude, shift.vehicle)
-            _append(self._shifts, SHIFT_NAMES, row)
+            self._shifts.append(row)
 
     def end_all(self, now_us: int) -> None:
         """End the shifts of all couriers who are still online."""
@@ -261,10 +255,5 @@ class LoggedCouriers:
             sum(span(offered.trip_duration) for offered in offer.jobs) / SECOND,
             waited_s,
         )
-        _append(self._offers, OFFER_NAMES, row)
+        self._offers.append(row)
         return offer
-
-
-def _append(rows: Rows, names: tuple[str, ...], row: tuple[Any, ...]) -> None:
-    for name, value in zip(names, row, strict=True):
-        rows.setdefault(name, []).append(value)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pyarrow as pa
 
 from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
-from load_tests.research.traces.schema import Tally, requests_table, shifts_table
+from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of
 from load_tests.research.traces.source import Format, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
@@ -40,7 +40,8 @@ times, service times and the guaranteed pay are those of the instance."""
 def _requests(instance: Instance) -> pa.Table:
     orders = instance.orders
     kitchens = [instance.restaurants[order.restaurant] for order in orders]
-    return requests_table(
+    return table_of(
+        REQUESTS,
         {
             "request_id": [order.name for order in orders],
             "kind": ["delivery"] * len(orders),
@@ -51,13 +52,14 @@ def _requests(instance: Instance) -> pa.Table:
             "pickup_longitude": [kitchen.x for kitchen in kitchens],
             "dropoff_latitude": [order.y for order in orders],
             "dropoff_longitude": [order.x for order in orders],
-        }
+        },
     )
 
 
 def _shifts(instance: Instance) -> pa.Table:
     shifts = [shift for shift in instance.shifts if shift.off > shift.on]
-    return shifts_table(
+    return table_of(
+        SHIFTS,
         {
             "courier_id": [shift.name for shift in shifts],
             "online_time": [minute_us(shift.on) for shift in shifts],
@@ -65,5 +67,5 @@ def _shifts(instance: Instance) -> pa.Table:
             "latitude": [shift.y for shift in shifts],
             "longitude": [shift.x for shift in shifts],
             "vehicle": ["car"] * len(shifts),
-        }
+        },
     )

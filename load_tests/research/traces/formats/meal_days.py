@@ -14,7 +14,7 @@ from dispatcher.core.times import DAY_US, HOUR_US, SECOND
 from load_tests.research.traces.columns import FASTEST_COURIER_MPS, MAX_CAPACITY, SLOWEST_COURIER_MPS
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Row, named_rows
-from load_tests.research.traces.schema import SHIFTS, Tally, requests_table, table_of_rows
+from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of, table_of_rows
 from load_tests.research.traces.source import Format, Judge, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
@@ -77,7 +77,8 @@ def _source(metadata: TraceMetadata, orders: Mapping[str, _Order], shifts: Seque
     tally.note("orders that are ready after the last shift has ended", sum(row.ready_us > end_us for row in rows))
     tally.note("orders that are ready after their promised time", sum(row.ready_us > row.promise_us for row in rows))
     numbers: dict[Position, int] = {}
-    requests = requests_table(
+    requests = table_of(
+        REQUESTS,
         {
             "request_id": list(orders),
             "kind": ["delivery"] * len(rows),
@@ -89,7 +90,7 @@ def _source(metadata: TraceMetadata, orders: Mapping[str, _Order], shifts: Seque
             "pickup_longitude": [row.restaurant[1] for row in rows],
             "dropoff_latitude": [row.door[0] for row in rows],
             "dropoff_longitude": [row.door[1] for row in rows],
-        }
+        },
     )
     return Source(metadata, iter([requests]), tally, shifts=lambda: table_of_rows(SHIFTS, shifts))
 

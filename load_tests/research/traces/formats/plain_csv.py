@@ -36,7 +36,7 @@ from load_tests.research.traces.csv_layout import AMOUNTS, Layout, layout_path, 
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.request_stops import LOADS
-from load_tests.research.traces.schema import REQUESTS, STOPS, TIME, Tally, requests_table, shifts_table, stops_table
+from load_tests.research.traces.schema import REQUESTS, SHIFTS, STOPS, TIME, Tally, table_of
 from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback, ignore_progress
 
@@ -86,7 +86,7 @@ def _stops(path: Path, table: pa.Table, first: int, layout: Layout) -> pa.Table:
             columns[name] = amount.astype(np.int32)
     if "recorded_state" in given:
         columns["recorded_state"] = pc.utf8_lower(table["recorded_state"])
-    return stops_table(columns)
+    return table_of(STOPS, columns)
 
 
 def _is_amount(amount: np.ndarray) -> Bools:
@@ -200,7 +200,7 @@ currency, kind, and the tables columns and shift_columns."""
             given = columns[name]
             if isinstance(given, pa.ChunkedArray) and given.null_count:
                 columns[name] = pc.coalesce(given, pa.array(filled))
-        return requests_table(columns)
+        return table_of(REQUESTS, columns)
 
 
 def _amounts(column: pa.ChunkedArray, name: str, currency: str, tally: Tally) -> pa.Array:
@@ -277,8 +277,8 @@ def _shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
         columns |= {"latitude": latitude, "longitude": longitude}
         columns |= {name: nullable_column(floats(table[name])) for name in SHIFT_RANGES if name in table.column_names}
         given = table["vehicle"].to_pylist() if "vehicle" in table.column_names else [None] * table.num_rows
-        tables.append(shifts_table(columns | {"vehicle": [_vehicle(name, tally) for name in given]}))
-    return pa.concat_tables(tables) if tables else shifts_table({})
+        tables.append(table_of(SHIFTS, columns | {"vehicle": [_vehicle(name, tally) for name in given]}))
+    return pa.concat_tables(tables) if tables else table_of(SHIFTS, {})
 
 
 def _vehicle(given: str | None, tally: Tally) -> str:

@@ -46,7 +46,7 @@ from load_tests.research.traces.formats.tlc_columns import (
     ColumnNames,
     Reversals,
 )
-from load_tests.research.traces.schema import Tally, requests_table
+from load_tests.research.traces.schema import REQUESTS, Tally, table_of
 from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from load_tests.research.traces.time_columns import NO_SUCH_DAY, DateOrder, latest_before, local_times, shortest_trips
 from load_tests.research.traces.zones import MAX_ZONE, UNKNOWN_ZONE, ZonePoints
@@ -203,7 +203,7 @@ class _Reader:
                 columns[f"recorded_{amount}_minor"] = cents_of(kept[name], f"recorded_{amount}_minor", tally)
         if names.persons in table.column_names:
             columns["persons"] = persons_of(kept[names.persons], tally)
-        return requests_table(columns)
+        return table_of(REQUESTS, columns)
 
     def _without_place(self, table: pa.Table) -> tuple[str, Bools]:
         """Return why rows have no pickup or no drop-off, and a mask of these rows."""
