@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import random
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,7 @@ import pyarrow as pa
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of, table_of_rows
 from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
+from services.analysis.archives.figures.timeline import merged, spans_of
 from services.analysis.archives.records import Outcome, Position, State, Trip, WorkRecords
 from services.runtime.progress import ProgressCallback
 
@@ -71,7 +72,8 @@ def _tables_of(workers: Sequence[WorkRecords], placer: Placer, tally: Tally) -> 
                 requests.append(_request(f"trip-{len(requests) + 1}", courier, trip, *ends))
                 pickups.append((requests[-1]["request_time"], ends[0]))
         tally.note("trips with local times that are assumed to be UTC", 0 if worker.time_zone_known else len(pickups))
-        for start_us, end_us in _online_times(worker) if pickups else ():
+        online = spans_of(worker.periods, State.WAITING, State.EN_ROUTE, State.ON_JOB)
+        for start_us, end_us in merged(online, NEAR_US - 1) if pickups else ():
             if place := _near(marks, start_us):
                 place = placer.within_square(place)
             else:
@@ -129,19 +131,6 @@ def _request(name: str, courier: str, trip: Trip, pickup: Position, dropoff: Pos
         "recorded_distance_m": trip.metres,
         "recorded_fare_minor": trip.fare,
     }
-
-
-def _online_times(worker: WorkRecords) -> Iterator[tuple[int, int]]:
-    online = [period for period in worker.periods if period.state is not State.OFFLINE]
-    if not online:
-        return
-    start_us, end_us = online[0].start_us, online[0].end_us
-    for period in online:
-        if period.start_us - end_us >= NEAR_US:
-            yield start_us, end_us
-            start_us = period.start_us
-        end_us = max(end_us, period.end_us)
-    yield start_us, end_us
 
 
 # --- The format

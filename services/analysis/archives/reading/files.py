@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
 from pathlib import Path, PurePosixPath
-from typing import IO, Generic, TypeVar
+from typing import IO, Generic, TypeVar, cast
 
 from services.analysis.archives.records import InputFile
 
@@ -61,9 +61,7 @@ def input_file(path: Path) -> InputFile:
 
 def _sha256(stream: IO[bytes]) -> str:
     """Return the hash of a stream, and go back to its start."""
-    digest = hashlib.sha256()
-    while chunk := stream.read(MB):
-        digest.update(chunk)
+    digest = hashlib.file_digest(cast(io.BufferedIOBase, stream), "sha256")
     stream.seek(0)
     return digest.hexdigest()
 
