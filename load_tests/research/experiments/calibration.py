@@ -15,7 +15,7 @@ from scipy.stats import ks_2samp, wasserstein_distance
 from dispatcher.core.money import minor_units_in
 from geo.units import Floats
 from load_tests.research.experiments.calibration_fitting import recorded_couriers
-from load_tests.research.experiments.comparison import Findings
+from load_tests.research.experiments.comparison import Findings, mean_of_known
 from load_tests.research.simulation.replay.roster import recorded_roster
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
@@ -206,7 +206,7 @@ def day_rows(
     for name in DAILY_FIGURES:
         pairs = {day: (recorded[day][name], replayed[day][name]) for day in days}
         if len(days) > 1:
-            real, simulated = (_mean(side) for side in zip(*pairs.values(), strict=True))
+            real, simulated = (mean_of_known(side) for side in zip(*pairs.values(), strict=True))
             pairs[MEAN] = real, simulated
         for day, (real, simulated) in pairs.items():
             values = {"recorded": real, "published": published.get(name), "replayed": simulated}
@@ -229,10 +229,5 @@ def _replayed_figures(findings: Findings, seeds: int) -> dict[str, float | None]
 
 def _amounts(quantities: Mapping[str, Floats], trips: float) -> dict[str, float | None]:
     """Return the mean fare and pay, and the total of fares. A trip without a recorded fare counts with the mean."""
-    fare = _mean(quantities["fare"].tolist())
-    return {"fare": fare, "fares": fare and fare * trips, "pay": _mean(quantities["pay"].tolist())}
-
-
-def _mean(values: Sequence[float | None]) -> float | None:
-    known = [value for value in values if value is not None]
-    return sum(known) / len(known) if known else None
+    fare = mean_of_known(quantities["fare"].tolist())
+    return {"fare": fare, "fares": fare and fare * trips, "pay": mean_of_known(quantities["pay"].tolist())}

@@ -108,6 +108,12 @@ def differences_table(results: pa.Table, baseline: str) -> pa.Table:
     return table_of_rows(DIFFERENCES, rows)
 
 
+def mean_of_known(values: Sequence[float | None]) -> float | None:
+    """Return the mean of the values that are not None; None if there are none."""
+    known = [value for value in values if value is not None]
+    return float(np.mean(known)) if known else None
+
+
 def is_clear(low: float | None, high: float | None) -> bool:
     """Return whether the confidence interval is known and excludes zero."""
     return low is not None and high is not None and (low > 0 or high < 0)

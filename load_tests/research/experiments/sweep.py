@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
-import numpy as np
 import polars as pl
 import pyarrow.parquet as pq
 import typer
@@ -20,6 +19,7 @@ from rich.table import Table
 from dispatcher.core.money import minor_units_in
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from gig.v1 import policy_pb2 as policy_pb
+from load_tests.research.experiments.comparison import mean_of_known
 from load_tests.research.experiments.design import Experiment, Run, Variant, planned_runs
 from load_tests.research.experiments.options import BehaviourName, Out, Processes, Ray, TracePath, chosen_workers
 from load_tests.research.experiments.parameters import Parameter, grid, label_of, parse, with_values
@@ -119,10 +119,10 @@ def _run_points(
 def _row(point: dict[str, Any], runs: Sequence[Run]) -> dict[str, Any]:
     outcomes = [outcome_of(run) for run in runs]
     service = (WAIT, "wait_p90_s", "service_rate", "not_ordered_share")
-    means = {name: _mean([outcome["service"][name] for outcome in outcomes]) for name in service}
+    means = {name: mean_of_known([outcome["service"][name] for outcome in outcomes]) for name in service}
     couriers = pl.DataFrame(tables_of(runs, "couriers"))
     means["online_hours"] = float(couriers.select("p1_s", "p2_s", "p2w_s", "p3_s").to_numpy().sum()) / 3600 / len(runs)
-    minor = _mean([_hourly_minor(run) for run in runs])
+    minor = mean_of_known([_hourly_minor(run) for run in runs])
     named = {path: str(value) for path, value in point.items()}
     unit = minor_units_in(outcomes[0]["currency"])
     return {"label": label_of(point), **named, **means, "hourly": None if minor is None else minor / unit}
@@ -132,11 +132,6 @@ def _hourly_minor(run: Run) -> float | None:
     """Return the mean over couriers of earnings per hour online, in minor units; None if nobody was online for long."""
     hourly = figures.hourly_earnings(pl.DataFrame(tables_of([run], "couriers")), run.label)
     return float(hourly.mean()) if hourly.size else None
-
-
-def _mean(values: Sequence[float | None]) -> float | None:
-    known = [value for value in values if value is not None]
-    return float(np.mean(known)) if known else None
 
 
 def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallback) -> list[dict[str, Any]]:

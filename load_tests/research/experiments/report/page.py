@@ -95,9 +95,9 @@ def write_page(page: Page, out: Path) -> None:
         title=page.title,
         lead=page.lead,
         facts=page.facts,
-        figures=[{"title": each.title, "caption": each.caption, "html": _safe(each.html)} for each in page.pictures],
+        figures=[{"title": each.title, "caption": each.caption, "html": Markup(each.html)} for each in page.pictures],
         sections=page.sections,
-        plotly_js=_safe(get_plotlyjs()),
+        plotly_js=Markup(get_plotlyjs()),
     )
     out.write_text(text, "utf-8")
 
@@ -141,8 +141,3 @@ def number(value: float | None) -> str:
     if abs(value) >= 1000:
         return f"{value:,.0f}"
     return f"{value:.4g}"
-
-
-def _safe(text: str) -> Markup:
-    """Mark the project's own markup and scripts as safe, so that they are not escaped."""
-    return Markup(text)

@@ -35,11 +35,6 @@ def print_document(document: Document) -> None:
     console.print()
 
 
-def _print_text(text: str) -> None:
-    """Print a paragraph."""
-    _console().print(text)
-
-
 def _console() -> Console:
     console = Console(markup=False, emoji=False, highlight=False)
     console.width = min(console.width, WIDTH)
@@ -77,23 +72,23 @@ MOST_WORKERS = 50
 
 def print_reports(reports: Sequence[Report], pool: Document | None, language: str, out: Path | None) -> None:
     """Print each worker's report and the pool, and say where to find more."""
-    w = wording(language)
+    w, console = wording(language), _console()
     for report in _shown(reports):
         print_document(report_document(report, language))
-        _print_text(input_line(report, w))
+        console.print(input_line(report, w))
     if pool is not None:
         print_document(pool)
     if not _shown(reports):
-        _print_text(
+        console.print(
             w.gettext(
                 "With more than {count} people, each person's figures are only in JSON. --pool describes the group.",
                 count=MOST_WORKERS,
             )
         )
     if out is None:
-        _print_text(w.gettext("For charts, all details and the pay check as PDF, add --out FOLDER."))
+        console.print(w.gettext("For charts, all details and the pay check as PDF, add --out FOLDER."))
     else:
-        _print_text(w.gettext("The files are in {folder}. Open the HTML files in your browser.", folder=out))
+        console.print(w.gettext("The files are in {folder}. Open the HTML files in your browser.", folder=out))
 
 
 def files_of(reports: Sequence[Report], pool: Document | None, language: str) -> Iterator[tuple[str, bytes]]:
