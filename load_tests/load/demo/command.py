@@ -90,7 +90,7 @@ def demo(
     speed, seconds = speed or usual_speed, seconds or usual_seconds
     rng = np.random.default_rng(seed)
     city = _manhattan(rng) or GeneratedCity(rng)
-    screen = Screen(console, city, DemoSettings(seconds, couriers, jobs_per_minute, seed, governs=True))
+    screen = Screen(console, city, DemoSettings(seconds, couriers, jobs_per_minute, seed, governs=True, alone=True))
     folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
     server = _new_server(folder, city, policy or city.policy, speed, http_address or _free_http_address())
     try:

@@ -92,6 +92,7 @@ class DemoSettings:
     """The settings of a demonstration.
 
     ``seconds``: wall-clock length. ``governs``: whether to change the policy halfway and end some shifts early.
+    ``alone``: whether the demonstration is the market's only traffic.
     """
 
     seconds: float
@@ -99,17 +100,19 @@ class DemoSettings:
     jobs_per_minute: float
     seed: int
     governs: bool = False
+    alone: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class DemoResult:
     """The results of a demonstration, as of ``market``, the last view that was shown.
 
-    ``states``: job counts by state, plus ``lost`` and ``doubled`` according to the acknowledgement log.
-    ``feedback_refused``: refused ratings, tips, contests and reviews, counted by error message.
+    ``placed``: the number of jobs. ``states``: job counts by state, plus ``lost`` and ``doubled`` according to the
+    acknowledgement log. ``feedback_refused``: refused ratings, tips, contests and reviews, counted by error message.
     """
 
     market: oversight_pb.MarketView
+    placed: int
     states: dict[str, int]
     delays: PickupDelays
     acks: AckLog
@@ -174,14 +177,18 @@ class Demonstration:
         market = await load.view()
         market_s, tally = load.clock.seconds(), copy(load.run.tally)
         self._watch(market, 1.0)
-        audit, delays = JobAudit(load.run.acks), PickupDelays()
+        audit, delays = JobAudit(load.run.acks, market), PickupDelays()
         async for job in load.listed_jobs():
             audit.add(job)
             delays.add(job)
-        # The view also counts jobs whose clients got no response.
-        audited = audit.counts()
-        states = {name: audited[name] for name in ("lost", "doubled")} | counts(market.jobs)
-        return DemoResult(market, states, delays, load.run.acks, tally, market_s, stop.is_set(), feedback.failures)
+        placed, states = len(load.run.acks.placed), audit.counts()
+        if self._plan.alone:
+            # The view also counts jobs whose clients got no response.
+            placed = market.jobs_placed
+            states = {name: states[name] for name in ("lost", "doubled")} | counts(market.jobs)
+        return DemoResult(
+            market, placed, states, delays, load.run.acks, tally, market_s, stop.is_set(), feedback.failures
+        )
 
     async def _name(self, role: str, person_id: str) -> None:
         """Give a person a name that nobody takes for a real one: rider-7 becomes Rider 7."""

@@ -158,7 +158,7 @@ WITH_COURIER = ("assigned", "at_pickup", "picked_up")
 
 def summary_of(result: DemoResult, city: City) -> dict[str, Any]:
     """Return the summary as data, for ``--json``."""
-    market, states, placed, acks = result.market, result.states, result.market.jobs_placed, result.acks
+    market, states, placed, acks = result.market, result.states, result.placed, result.acks
     in_progress = sum(states.get(state, 0) for state in LIVE_STATES)
     completed = states.get("completed", 0)
     served = completed + sum(states.get(state, 0) for state in WITH_COURIER)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from dispatcher.core.messages import value_name
+from dispatcher.core.times import micros
 from dispatcher.log.ack_log import Ack
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -18,6 +19,8 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from services.client import CallError, Unavailable
 
 QUOTED_ID = re.compile(r" '[^']*'")
+# For each timestamp of a job, latest first: the state that the job enters at that time.
+EARLIER_STATES = {"pickup_time": "picked_up", "arrive_time": "at_pickup", "assign_time": "assigned"}
 # The states of jobs that have not ended.
 LIVE_STATES = ("scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 
@@ -81,16 +84,16 @@ def courier_line(courier_id: str, message: courier_pb.ConnectRequest) -> Ack | N
 
 
 class JobAudit:
-    """Counts the states of listed jobs."""
+    """Counts the states of listed jobs. With a ``view`` of the market, it counts the states as of that view."""
 
-    def __init__(self, acks: AckLog) -> None:
-        self._acks = acks
+    def __init__(self, acks: AckLog, view: oversight_pb.MarketView | None = None) -> None:
+        self._acks, self._view = acks, view
         self._states: dict[str, str] = {}
         self._requests = Counter[tuple[str, str]]()
 
     def add(self, job: job_pb.Job) -> None:
         """Add a job."""
-        self._states[job.job_id] = value_name(job_pb.JobState, job.state)
+        self._states[job.job_id] = state_name(job) if self._view is None else state_at(job, self._view)
         if job.HasField("place_time"):
             self._requests[job.client_id, job.spec.reference] += 1
 
@@ -104,6 +107,25 @@ class JobAudit:
             state = self._states.get(job_id, "lost")
             counts[state] = counts.get(state, 0) + 1
         return counts
+
+
+def state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
+    """Return the state that a job had at the time of a view; ``job`` may be a later version.
+
+    The earlier state follows from the job's timestamps. A job that its courier has since released counts as queued.
+    """
+    if job.sequence <= view.sequence:
+        return state_name(job)
+    states, view_us = {"end_time": state_name(job)} | EARLIER_STATES, micros(view.time)
+    reached = (
+        state for field, state in states.items() if job.HasField(field) and micros(getattr(job, field)) <= view_us
+    )
+    return next(reached, "queued")
+
+
+def state_name(job: job_pb.Job) -> str:
+    """Return the state in the notation of the operator's view, such as ``picked_up``."""
+    return value_name(job_pb.JobState, job.state)
 
 
 def counts(states: Iterable[oversight_pb.StateCount]) -> dict[str, int]:

@@ -6,11 +6,14 @@ import asyncio
 from collections import Counter
 
 import numpy as np
+import pytest
 
+from dispatcher.core.times import SECOND, set_time
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.load.demo.demonstration import Demonstration, DemoSettings
+from load_tests.load.people.audit import state_at
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.stored_log import stored_log
 from services.runtime.settings import resolve
@@ -26,7 +29,7 @@ async def test_the_summary_counts_the_jobs_of_the_last_frame(server) -> None:
         server.target, server.wallet, city, plan, lambda market, _share: frames.append(market)
     ).run(asyncio.Event())
     assert frames[-1] == account.market
-    assert sum(account.states.values()) == account.market.jobs_placed == len(account.acks.placed) > 10
+    assert sum(account.states.values()) == account.placed == len(account.acks.placed) > 10
     where = resolve({"data_dir": server.data_dir, "market": account.market.market_id})
     async with stored_log(where) as store:
         events = [event async for event in store.read(0) if event.sequence <= account.market.sequence]
@@ -34,3 +37,22 @@ async def test_the_summary_counts_the_jobs_of_the_last_frame(server) -> None:
     names = (job_pb.JobState.Name(jobs[one].state) for one in account.acks.placed)
     then = Counter(name.removeprefix("JOB_STATE_").lower() for name in names)
     assert {state: account.states.get(state, 0) for state in ENDED} == {state: then[state] for state in ENDED}
+
+
+MOMENTS = ("assign_time", "arrive_time", "pickup_time", "end_time")
+STATES = ("queued", "assigned", "at_pickup", "picked_up", "completed")
+
+
+@pytest.mark.parametrize("passed", range(len(STATES)))
+def test_a_job_counts_with_its_state_at_the_last_frame(passed: int) -> None:
+    job = job_pb.Job(state=job_pb.JOB_STATE_COMPLETED, sequence=20)
+    for second, name in enumerate(MOMENTS, start=1):
+        set_time(getattr(job, name), second * SECOND)
+    view = oversight_pb.MarketView(sequence=10)
+    set_time(view.time, passed * SECOND)
+    assert state_at(job, view) == STATES[passed]
+
+
+def test_a_job_without_later_changes_counts_with_its_present_state() -> None:
+    job = job_pb.Job(state=job_pb.JOB_STATE_OFFERED, sequence=10)
+    assert state_at(job, oversight_pb.MarketView(sequence=10)) == "offered"
