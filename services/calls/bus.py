@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -15,9 +15,6 @@ from services.calls.call import Call
 from services.calls.worker import CourierConnection, MarketCalls, Outbox
 
 # --- The interface
-
-# Called with the subject and the bytes of a message.
-Receive = Callable[[str, bytes], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,19 +33,22 @@ class MarketEntry:
     service_area: str | None = ""
 
 
-class Directory(Protocol):
-    """The markets that can be reached."""
+class Directory:
+    """The markets that can be reached. ``markets``: the entries by market, as this process knows them now."""
 
-    @property
-    def markets(self) -> Mapping[str, MarketEntry]:
-        """Return the entries by market, as this process knows them now."""
+    def __init__(self) -> None:
+        self.markets: dict[str, MarketEntry] = {}
 
     @property
     def settled(self) -> bool:
         """Return whether this process has listened for long enough to know all markets."""
+        return True
 
     async def put(self, entry: MarketEntry) -> None:
         """Add or replace the entry of a market, unless the existing entry has a higher epoch."""
+        known = self.markets.get(entry.market_id)
+        if known is None or known.epoch <= entry.epoch:
+            self.markets[entry.market_id] = entry
 
 
 class Subscription(Protocol):
@@ -57,7 +57,7 @@ class Subscription(Protocol):
 
 
 class Bus(Protocol):
-    """Passes calls to the worker of a market, and messages to all subscribers of a subject.
+    """Passes calls to the worker of a market.
 
     A failed call raises a DispatchError or a FailedCall. It raises NotServed if the market has no worker now, or if its
     worker was lost before the response.
@@ -88,30 +88,8 @@ class Bus(Protocol):
     async def serve(self, entry: MarketEntry, service: MarketCalls) -> Subscription:
         """Pass the calls of a market to this service, until the subscription is closed."""
 
-    async def publish(self, subject: str, message: bytes) -> None:
-        """Send a message to all subscribers of the subject. Without subscribers, the message is lost."""
-
-    async def subscribe(self, subject: str, receive: Receive) -> Subscription:
-        """Call ``receive`` with each message to the subject. Wildcards: ``*`` (one part), ``>`` (the rest)."""
-
 
 # --- The bus of a single process
-
-
-class MemoryDirectory:
-    settled = True
-
-    def __init__(self) -> None:
-        self._entries: dict[str, MarketEntry] = {}
-
-    @property
-    def markets(self) -> Mapping[str, MarketEntry]:
-        return self._entries
-
-    async def put(self, entry: MarketEntry) -> None:
-        known = self._entries.get(entry.market_id)
-        if known is None or known.epoch <= entry.epoch:
-            self._entries[entry.market_id] = entry
 
 
 class MemorySubscription:
@@ -127,11 +105,10 @@ class MemoryBus:
 
     def __init__(self, is_ready: Callable[[str], bool] = lambda _market_id: True) -> None:
         self._is_ready = is_ready
-        self.directory = MemoryDirectory()
+        self.directory = Directory()
         self.processes: Sequence[pb.Presence] = ()
         self._services: dict[str, MarketCalls] = {}
         self._served = asyncio.Event()
-        self._subscribers: list[tuple[list[str], Receive]] = []
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
         return await self._service(market_id).respond(call)
@@ -163,33 +140,8 @@ class MemoryBus:
 
         return MemorySubscription(end)
 
-    async def publish(self, subject: str, message: bytes) -> None:
-        parts = subject.split(".")
-        for pattern, receive in tuple(self._subscribers):
-            if _matches(pattern, parts):
-                asyncio.get_running_loop().call_soon(receive, subject, message)
-
-    async def subscribe(self, subject: str, receive: Receive) -> MemorySubscription:
-        subscriber = subject.split("."), receive
-        self._subscribers.append(subscriber)
-
-        def end() -> None:
-            if subscriber in self._subscribers:
-                self._subscribers.remove(subscriber)
-
-        return MemorySubscription(end)
-
     def _service(self, market_id: str) -> MarketCalls:
         service = self._services.get(market_id)
         if service is None:
             raise NotServed(market_id)
         return service
-
-
-def _matches(pattern: list[str], parts: list[str]) -> bool:
-    """Return whether a subject matches a pattern with the wildcards of NATS."""
-    if pattern[-1] == ">":
-        return len(parts) >= len(pattern) and _matches(pattern[:-1], parts[: len(pattern) - 1])
-    return len(pattern) == len(parts) and all(
-        wanted in ("*", part) for wanted, part in zip(pattern, parts, strict=True)
-    )

@@ -7,6 +7,8 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from time import monotonic
 
+from nats.aio.msg import Msg
+
 from dispatcher.log.connecting import Connector, Timeline
 from dispatcher.log.store import open_pool
 from gig.v1 import bus_pb2 as pb
@@ -117,9 +119,9 @@ class Worker:
 
     # --- failures
 
-    def _note_worker(self, _subject: str, message: bytes) -> None:
+    async def _note_worker(self, message: Msg) -> None:
         """Notice which markets another worker serves, or has given up."""
-        presence = pb.Presence.FromString(message)
+        presence = pb.Presence.FromString(message.data)
         if presence.process_id == self._worker_id:
             return
         self._others.add(presence)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from time import monotonic
@@ -25,7 +24,7 @@ from nats.js.kv import KeyValue
 
 from dispatcher.core.errors import NotFound
 from dispatcher.core.formatting import shortened
-from services.calls.bus import MarketEntry
+from services.calls.bus import Directory, MarketEntry
 from services.cluster.bus import subjects
 from services.runtime.tasks import end_tasks
 
@@ -48,7 +47,7 @@ RETRY_S = 1.0
 SETTLED_AFTER_S = 5.0
 
 
-class NatsDirectory:
+class NatsDirectory(Directory):
     """Keeps the entries that it has read, so that calls do not need JetStream. ``run`` watches for changes.
 
     ``may_write``: whether this process may create the bucket. The others wait for it. ``domain``: the JetStream
@@ -56,9 +55,9 @@ class NatsDirectory:
     """
 
     def __init__(self, connection: Client, *, may_write: bool, domain: str | None = None) -> None:
+        super().__init__()
         self._may_write, self._began_s = may_write, monotonic()
         self._jetstream: JetStreamContext = connection.jetstream(domain=domain)
-        self._entries: dict[str, MarketEntry] = {}
         # Entries of this process that are not stored yet.
         self._unsaved: dict[str, MarketEntry] = {}
         self._changed = asyncio.Event()
@@ -68,26 +67,22 @@ class NatsDirectory:
         self.read = asyncio.Event()
 
     @property
-    def markets(self) -> Mapping[str, MarketEntry]:
-        return self._entries
-
-    @property
     def settled(self) -> bool:
         return monotonic() - self._began_s >= SETTLED_AFTER_S
 
     async def put(self, entry: MarketEntry) -> None:
         """Store an entry soon. Until JetStream can be reached, only this process knows it."""
-        self._add(entry)
+        await super().put(entry)
         self._unsaved[entry.market_id] = entry
         self._changed.set()
 
     def note(self, market_id: str, worker_id: str = "", epoch: int = 0) -> None:
         """Add what the heartbeat of a worker says about a market. ``worker_id``: empty while no worker serves it."""
-        known = self._entries.get(market_id)
+        known = self.markets.get(market_id)
         if known is None or known.epoch < epoch:
             self._outdated.set()
             area = None if known is None else known.service_area
-            self._entries[market_id] = MarketEntry(market_id, worker_id, epoch, area)
+            self.markets[market_id] = MarketEntry(market_id, worker_id, epoch, area)
 
     async def run(self) -> None:
         """Watch the bucket and store entries until cancelled. Continue whenever JetStream can be reached again."""
@@ -158,9 +153,9 @@ class NatsDirectory:
                 continue
             after = found.seq or 0
             if found.data:
-                self._add(MarketEntry(**json.loads(found.data)))
+                await super().put(MarketEntry(**json.loads(found.data)))
             else:
-                self._entries.pop(subjects.market_of((found.subject or "").removeprefix(KEYS)), None)
+                self.markets.pop(subjects.market_of((found.subject or "").removeprefix(KEYS)), None)
 
     async def _store(self, bucket: KeyValue) -> None:
         while True:
@@ -170,11 +165,6 @@ class NatsDirectory:
                     del self._unsaved[market_id]
             await self._changed.wait()
             self._changed.clear()
-
-    def _add(self, entry: MarketEntry) -> None:
-        known = self._entries.get(entry.market_id)
-        if known is None or known.epoch <= entry.epoch:
-            self._entries[entry.market_id] = entry
 
 
 async def directory_of_operator(connection: Client) -> NatsDirectory:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from time import monotonic
 from typing import Any
@@ -15,7 +15,7 @@ from nats.aio.subscription import Subscription
 
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
-from services.calls.bus import MarketEntry, Receive
+from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.worker import MarketCalls, Outbox
 from services.cluster.bus import subjects
@@ -35,30 +35,16 @@ from services.runtime.tasks import end_tasks
 WORKER = "worker"
 
 
-class NatsSubscription:
-    def __init__(self, subscription: Subscription) -> None:
-        self._subscription = subscription
-        self._open = True
-
-    async def close(self) -> None:
-        if self._open:
-            self._open = False
-            await self._subscription.unsubscribe()
-
-
 class NatsBus:
     """``process_id``: the name of this process, unique in the cluster. ``role``: edge or worker.
 
-    ``connection`` must be open. ``reconnected``: set after each reconnection. ``http_address``: host and port
-    of metrics and health checks.
+    ``connection`` must be open. ``reconnected``: set after each reconnection.
     """
 
-    def __init__(
-        self, connection: Client, reconnected: asyncio.Event, process_id: str, role: str, http_address: str = ""
-    ) -> None:
+    def __init__(self, connection: Client, reconnected: asyncio.Event, process_id: str, role: str) -> None:
         self._reconnected = reconnected
-        self._connection = connection
-        self.heartbeat = Heartbeat(connection, presence_of(process_id, role, http_address))
+        self.connection = connection
+        self.heartbeat = Heartbeat(connection, presence_of(process_id, role))
         self.directory = NatsDirectory(connection, may_write=role == WORKER)
         self._traffic = traffic = Traffic()
         self._edge, self._worker = (
@@ -74,8 +60,8 @@ class NatsBus:
         side = self._side
         await side.start()
         own = self.heartbeat.presence
-        await self._connection.subscribe(subjects.presence(own.role, own.process_id), cb=self._hear_own_name)
-        await flush_all(self._connection)
+        await self.connection.subscribe(subjects.presence(own.role, own.process_id), cb=self._hear_own_name)
+        await flush_all(self.connection)
         parts = side.run(), self.heartbeat.run(), self.directory.run(), self._watch_peers(), self._begin_again()
         self._tasks = [asyncio.create_task(part) for part in parts]
 
@@ -98,12 +84,7 @@ class NatsBus:
     @property
     def connected(self) -> bool:
         """Return whether this process has a connection to a NATS server, as far as it knows."""
-        return self._connection.is_connected
-
-    @property
-    def workers(self) -> dict[str, pb.Presence]:
-        """Return the latest heartbeat of each worker."""
-        return dict(self._edge.workers.present)
+        return self.connection.is_connected
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
         return await self._edge.request(market_id, call)
@@ -126,21 +107,16 @@ class NatsBus:
         await self.directory.put(entry)
         return served
 
-    async def publish(self, subject: str, message: bytes) -> None:
-        await self._connection.publish(subject, message)
-
-    async def subscribe(self, subject: str, receive: Receive) -> NatsSubscription:
-        async def passed_on(message: Msg) -> None:
-            receive(message.subject, message.data)
-
-        subscription = await self._connection.subscribe(subject, cb=passed_on)
+    async def subscribe(self, subject: str, receive: Callable[[Msg], Awaitable[None]]) -> Subscription:
+        """Call ``receive`` with each message to the subject."""
+        subscription = await self.connection.subscribe(subject, cb=receive)
         # The server knows the subscription once it has responded.
-        await flush_all(self._connection)
-        return NatsSubscription(subscription)
+        await flush_all(self.connection)
+        return subscription
 
     async def receive_commands(self, handlers: Mapping[str, Handler]) -> None:
         """Carry out the commands of operators. ``handlers``: maps each command name to its function."""
-        await receive_commands(self._connection, self.heartbeat.presence.process_id, handlers)
+        await receive_commands(self.connection, self.heartbeat.presence.process_id, handlers)
 
     async def wait_until_lost(self, after_s: float) -> None:
         """Return once no NATS server has responded for ``after_s`` wall seconds.
@@ -165,7 +141,7 @@ class NatsBus:
         if self.connected:  # otherwise flush would return at once
             with suppress(nats.errors.Error, OSError, TimeoutError):
                 async with asyncio.timeout(limit_s):
-                    await self._connection.flush()
+                    await self.connection.flush()
                 return self.connected
         await asyncio.sleep(max(until_s - monotonic(), 0.0))
         return False
@@ -184,7 +160,7 @@ class NatsBus:
         """Notice processes that send no heartbeats, and calls that are lost."""
         while True:
             await asyncio.sleep(EVERY_S)
-            if self._connection.is_closed:
+            if self.connection.is_closed:
                 self._lose("the NATS servers have ended the connection for good: see the log")
             self._edge.remove_silent_workers()
             self._edge.check_unanswered()
@@ -208,9 +184,7 @@ MAX_PAYLOAD = 8_000_000
 
 
 @asynccontextmanager
-async def joined(
-    settings: ClusterSettings, process_id: str, role: str, http_address: str = ""
-) -> AsyncIterator[NatsBus]:
+async def joined(settings: ClusterSettings, process_id: str, role: str) -> AsyncIterator[NatsBus]:
     """Take part in the cluster during the block.
 
     ``role``: edge, worker, feed or operator. Raises NatsError if no server can be reached or a server has unsuitable
@@ -218,7 +192,7 @@ async def joined(
     """
     reconnected = asyncio.Event()
     connection = await connect_nats(settings, process_id, reconnected.set)
-    bus = NatsBus(connection, reconnected, process_id, role, http_address)
+    bus = NatsBus(connection, reconnected, process_id, role)
     try:
         await bus.start()
         _check(connection, role)

@@ -178,16 +178,6 @@ async def test_an_edge_asks_about_sessions_and_links_as_it_passes_on_calls(ends:
     assert {call.caller for call in echo.calls} == {ANNA}
 
 
-async def test_every_subscriber_of_a_subject_gets_a_message(ends: Ends) -> None:
-    name, received = uuid4().hex, asyncio.Queue[str]()
-    for subject in (f"gig.presence.edge.{name}", "gig.presence.edge.*", "gig.presence.>"):
-        await ends.worker.subscribe(subject, lambda subject, _message: received.put_nowait(subject))
-    await ends.edge.publish(f"gig.presence.edge.{name}", b"")
-    count = 0
-    while count < 3:  # the others get heartbeats too
-        count += (await received.get()).endswith(name)
-
-
 async def test_the_directory_keeps_the_entry_with_the_highest_epoch(ends: Ends) -> None:
     market_id = f"nice-{uuid4().hex}"
     for epoch in (2, 1):

@@ -8,6 +8,7 @@ from typing import Any
 from uuid import uuid4
 
 import pytest
+from nats.aio.msg import Msg
 
 from dispatcher.core.errors import NotServed
 from gig.v1 import job_service_pb2 as job_pb
@@ -64,22 +65,22 @@ async def test_an_edge_repeats_its_calls_after_another_process_has_used_its_name
 async def test_late_frames_of_an_edge_reach_no_caller_of_its_successor_and_their_streams_end(nats: LocalNats) -> None:
     settings = {role: ClusterSettings(nats=nats.urls(role)) for role in ("edge", "worker")}
     market_id, echo = uuid4().hex, Echo()
-    calls: asyncio.Queue[bytes] = asyncio.Queue()
+    calls: asyncio.Queue[Msg] = asyncio.Queue()
     watch = Call("JobService/WatchJob", Caller(CLIENT, "anna"), job_pb.WatchJobRequest(job_id="100000"))
     eve = Caller(CLIENT, "eve", markets=frozenset({market_id}))
     get = Call("JobService/GetJob", eve, job_pb.GetJobRequest(job_id="7"), market=market_id)
 
     async with joined(settings["worker"], "of-restarted", "worker") as worker:
-        held = await worker.subscribe(subjects.calls(market_id), lambda _subject, data: calls.put_nowait(data))
+        held = await worker.subscribe(subjects.calls(market_id), calls.put)
         async with joined(settings["edge"], "restarted", "edge") as earlier:
             waiting = asyncio.ensure_future(anext(earlier.stream(market_id, watch)))
             late = await calls.get()
             await end_tasks([waiting])
-        await held.close()
+        await held.unsubscribe()
         async with joined(settings["edge"], "restarted", "edge") as edge:
             known = asyncio.create_task(edge.wait_for_worker(market_id, 30.0))
             await worker.serve(MarketEntry(market_id, "of-restarted", 1), echo)
             await known
-            await edge.publish(subjects.calls(market_id), late)
+            await edge.connection.publish(subjects.calls(market_id), late.data)
             assert await Router(edge).respond(get) == b"eve asks for 7"
             await echo.stream_closed.wait()
