@@ -9,7 +9,6 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
-from prometheus_client import CollectorRegistry, Histogram
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -27,8 +26,6 @@ from services.worker.markets import Markets, entry_of
 
 log = logging.getLogger(__name__)
 
-# The buckets of the histograms.
-SECONDS = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
 # Wall seconds until the next attempt after a failure, for example a damaged log.
 RETRY_S = 5.0
 DATABASE_RETRY_S = 0.2
@@ -41,31 +38,10 @@ def _name_of(state: pb.MarketState) -> str:
 
 
 class ReplicaMetrics(Collector):
-    """``presence``: what the worker announces. ``lags``: returns each standby copy's lag, in events.
+    """``presence``: what the worker announces. ``lags``: returns each standby copy's lag, in events."""
 
-    ``takeovers``: seconds from the moment when the market was free until this worker served it. ``hand_overs``: seconds
-    in which this worker no longer served the market's calls, but had not released it yet.
-    """
-
-    def __init__(
-        self, registry: CollectorRegistry, presence: pb.Presence, lags: Callable[[], Mapping[str, float]]
-    ) -> None:
+    def __init__(self, presence: pb.Presence, lags: Callable[[], Mapping[str, float]]) -> None:
         self._presence, self._lags = presence, lags
-        self.takeovers = Histogram(
-            "gig_market_takeover_seconds",
-            "Time from the release or loss of a market until this worker served it",
-            ["market"],
-            registry=registry,
-            buckets=SECONDS,
-        )
-        self.hand_overs = Histogram(
-            "gig_market_hand_over_seconds",
-            "Time that this worker needed to release a market after the last response",
-            ["market"],
-            registry=registry,
-            buckets=SECONDS,
-        )
-        registry.register(self)
 
     def collect(self) -> Iterator[Metric]:
         states = GaugeMetricFamily(
@@ -94,13 +70,8 @@ class Replica:
     ``settled``: set once this worker has tried to load the market.
     """
 
-    def __init__(
-        self, config: MarketConfig, markets: Markets, bus: NatsBus, worker_id: str, metrics: ReplicaMetrics
-    ) -> None:
+    def __init__(self, config: MarketConfig, markets: Markets, bus: NatsBus, worker_id: str) -> None:
         self._config, self._markets, self._bus, self._worker_id = config, markets, bus, worker_id
-        # Created now, so that Prometheus sees the first takeover as an increase.
-        self._takeovers = metrics.takeovers.labels(config.market_id)
-        self._hand_overs = metrics.hand_overs.labels(config.market_id)
         self.market_id = config.market_id
         self._served: MarketOnBus | None = None
         # The log as this worker writes it, or last wrote it. Each load of the market begins a new epoch.
@@ -169,9 +140,7 @@ class Replica:
             await served.close()
 
         await self._markets.hand_over(self.market_id, leave)
-        took_s = monotonic() - paused_s
-        self._hand_overs.observe(took_s)
-        return took_s
+        return monotonic() - paused_s
 
     async def _give_up(self, served: MarketOnBus) -> float:
         began_s = monotonic()
@@ -276,7 +245,6 @@ class Replica:
                 raise
             log.warning("market %r cannot be served yet: %s", self.market_id, redact_error(error))
             return
-        self._takeovers.observe(monotonic() - runtime.began_s)
         self._served, self._epoch, self._store = served, entry.epoch, runtime.host.database.store
         self.settled.set()
         log.info("serving market %r", self.market_id)

@@ -50,11 +50,10 @@ class Worker:
         markets: Markets,
         bus: NatsBus,
         worker_id: str,
-        metrics: ReplicaMetrics,
         database: Connector,
     ) -> None:
         self._markets, self._bus, self._worker_id, self._database = markets, bus, worker_id, database
-        self._replicas = {config.market_id: Replica(config, markets, bus, worker_id, metrics) for config in configs}
+        self._replicas = {config.market_id: Replica(config, markets, bus, worker_id) for config in configs}
         self._tasks: list[asyncio.Task[None]] = []
         # A clock that advances only while this worker can receive heartbeats, so its own stalls never count against
         # others.
@@ -219,8 +218,8 @@ async def run_worker(settings: ClusterSettings) -> None:
     try:
         async with joined(settings, worker_id, ROLE) as bus:
             registry.register(bus.metrics)
-            metrics = ReplicaMetrics(registry, bus.heartbeat.presence, markets.standby_lags)
-            worker = Worker(configs, markets, bus, worker_id, metrics, database)
+            registry.register(ReplicaMetrics(bus.heartbeat.presence, markets.standby_lags))
+            worker = Worker(configs, markets, bus, worker_id, database)
             async with status_page(settings.http_address, registry, lambda: worker.ready) as port:
                 bus.heartbeat.presence.http_address = advertised(settings, port)
                 await worker.start()

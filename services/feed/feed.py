@@ -103,8 +103,8 @@ class MarketFeed:
         """
         return length > 0 and (length != self.position or epoch != self._epoch or self._redaction is None)
 
-    async def publish_next(self, epoch: int) -> tuple[int, int]:
-        """Publish the next events, at most a batch, and return how many are new and how many the stream had already.
+    async def publish_next(self, epoch: int) -> int:
+        """Publish the next events, at most a batch, and return their number, including those that the stream had.
 
         After an error, the next call finds out what the stream has. Raises FeedError if the log is outdated, or
         has no secret yet.
@@ -116,12 +116,12 @@ class MarketFeed:
             redaction, self._epoch = await self._resume(epoch), epoch
             if before and self.position > before:
                 self._redaction = redaction
-                return 0, self.position - before
+                return self.position - before
         # Read the last published event too: a failover or a restore can have replaced it.
         events = await self._log.read_batch(max(self.position - 1, 0), LARGEST_BATCH)
         if self.position:
             if not self._published.is_first_of(events):
-                return 0, 0
+                return 0
             del events[0]
         if events:
             self.oldest_us = micros(events[0].time)
@@ -131,12 +131,12 @@ class MarketFeed:
             except AlreadyPublished:
                 if resumed:  # a second attempt at once would fail too
                     raise
-                return 0, 0
+                return 0
             published = Checkpoint(last, last_us, redaction.decimals, self._published.branch, epoch)
             await self._target.checkpoints.save(self.market_id, published)
             self._published, self.oldest_us = published, None
         self._redaction = redaction
-        return len(events), 0
+        return len(events)
 
     async def _resume(self, epoch: int) -> FeedRedaction:
         point = self._published = await resume_point(self._log, self._target.checkpoints, epoch)
@@ -228,10 +228,8 @@ class Feed:
         try:
             while True:
                 async with self._turns:
-                    published, had = await feed.publish_next(epoch)
-                self._metrics.published.labels(feed.market_id).inc(published)
-                self._metrics.duplicates.labels(feed.market_id).inc(had)
-                if feed.position >= until or not published + had:
+                    published = await feed.publish_next(epoch)
+                if feed.position >= until or not published:
                     return
         except (*TEMPORARY, *EXPLAINED) as error:
             reason = str(error) if isinstance(error, EXPLAINED) else redact_error(error)

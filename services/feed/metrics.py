@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge
 
 
 class FeedMetrics:
     """Metrics of `gig feed run`, by market."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        self.published = Counter(
-            "gig_feed_published_events", "Events published to the stream", ["market"], registry=registry
-        )
-        self.duplicates = Counter(
-            "gig_feed_duplicate_events", "Events that the stream already had", ["market"], registry=registry
-        )
         self.errors = Counter(
             "gig_feed_errors", "Failed attempts to publish events", ["market", "error"], registry=registry
         )
@@ -30,15 +24,6 @@ class WebhookMetrics:
     """Metrics of `gig webhooks run`, by subscription."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        self.attempts = Counter(
-            "gig_webhook_attempts",
-            "Requests to webhooks, by HTTP status; none without a response",
-            ["subscription", "status"],
-            registry=registry,
-        )
-        self.seconds = Histogram(
-            "gig_webhook_request_seconds", "Duration of requests to webhooks", ["subscription"], registry=registry
-        )
         self.dead_letters = Counter(
             "gig_webhook_dead_letters", "Events that could not be delivered", ["subscription"], registry=registry
         )

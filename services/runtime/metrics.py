@@ -27,13 +27,12 @@ LAG_EVERY_S = 0.05
 class MarketMetrics:
     """The metrics of one market.
 
-    ``append``: seconds of an append to the log. ``appended``: events in an append. ``stages``: seconds of each stage of
-    a round, with the labels market and stage. ``lost_events``: acknowledged events that the log has lost.
+    ``append``: seconds of an append to the log. ``stages``: seconds of each stage of a round, with the labels market
+    and stage. ``lost_events``: acknowledged events that the log has lost.
     """
 
     market_id: str
     append: Histogram
-    appended: Histogram
     stages: Histogram
     lost_events: Counter
 
@@ -56,13 +55,6 @@ class ServiceMetrics:
             registry=registry,
             buckets=QUICK_S,
         )
-        self._appended = Histogram(
-            "gig_log_append_events",
-            "Events in a batch that is appended",
-            market,
-            registry=registry,
-            buckets=(1, 2, 5, 10, 25, 50, 100, 250, 1000, 5000),
-        )
         self._stages = Histogram(
             "gig_round_stage_seconds", "Stages of batch rounds", [*market, "stage"], registry=registry, buckets=QUICK_S
         )
@@ -74,12 +66,13 @@ class ServiceMetrics:
 
     def of(self, market_id: str) -> MarketMetrics:
         """Return the metrics of one market."""
-        append, appended = self._append.labels(market_id), self._appended.labels(market_id)
-        return MarketMetrics(market_id, append, appended, self._stages, self._lost_events.labels(market_id))
+        return MarketMetrics(
+            market_id, self._append.labels(market_id), self._stages, self._lost_events.labels(market_id)
+        )
 
     def remove(self, market_id: str) -> None:
         """Forget a market that this process no longer serves."""
-        for metric in (self._append, self._appended, self._stages, self._lost_events):
+        for metric in (self._append, self._stages, self._lost_events):
             metric.remove_by_labels({"market": market_id})
 
 

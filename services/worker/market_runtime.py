@@ -7,7 +7,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
-from time import monotonic
 from typing import Any
 
 import asyncpg
@@ -192,7 +191,6 @@ class MarketRuntime:
     """Serves one market.
 
     ``calls``: carries out the calls that the edge passes on.
-    ``began_s``: the monotonic time at which this process began to load the market.
     """
 
     def __init__(self, config: MarketConfig, shared: SharedParts) -> None:
@@ -215,7 +213,6 @@ class MarketRuntime:
             host, transparency, past, shared.zone_reader, shared.order_reader, self._addresses, settings.matchers
         )
         self.calls = traced(worker, "worker", config.market_id)
-        self.began_s = monotonic()
 
     async def start_after_others(
         self, given_up: Awaitable[int] | None = None, on_ready: Callable[[], None] = lambda: None
@@ -259,7 +256,6 @@ class MarketRuntime:
         ``take_over``: stop another process that serves the market; with ``only_epoch``, only if the log still has this
         epoch. Without ``take_over``, raise MarketHeld if another process serves the market.
         """
-        self.began_s = monotonic()
         try:
             starting = self.host.start(take_over=take_over, only_epoch=only_epoch)
             await asyncio.gather(starting, self.dispatch.start())

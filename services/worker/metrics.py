@@ -144,12 +144,6 @@ FAMILIES = (
         "reason",
     ),
     _Family(
-        CounterMetricFamily,
-        "gig_location_batches_sorted",
-        "Location batches that were not in order of time",
-        _one(lambda host: host.positions.intake.unordered),
-    ),
-    _Family(
         GaugeMetricFamily,
         "gig_ping_age_seconds",
         "Seconds since the last position of couriers online, by quantile",

@@ -25,7 +25,7 @@ from services.calls.worker import ClosedOutbox, Outbox
 from services.cluster.bus import subjects
 from services.cluster.bus.directory import NatsDirectory
 from services.cluster.bus.presence import Peers, Processes, began_again
-from services.cluster.bus.sending import BusMetrics, Sender, Traffic
+from services.cluster.bus.sending import BusMetrics, Sender
 
 # --- One call or stream
 
@@ -99,9 +99,9 @@ class OutgoingRequest:
 class OutgoingStream:
     """A call with a stream of responses."""
 
-    def __init__(self, market_id: str, number: int, send: Send, traffic: Traffic) -> None:
+    def __init__(self, market_id: str, number: int, send: Send) -> None:
         self.market_id, self.worker_id = market_id, ""
-        self._number, self._send, self._traffic = number, send, traffic
+        self._number, self._send = number, send
         # At most WINDOW responses, because the worker waits for credit.
         self._received: asyncio.Queue[bytes | Exception | None] = asyncio.Queue()
         self._order = 0
@@ -112,7 +112,6 @@ class OutgoingStream:
             if frame.order == self._order:
                 self._received.put_nowait(frame.body)
                 return False
-            self._traffic.gaps += 1
             self.lose()  # a response is missing
         elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
             self._received.put_nowait(None)
@@ -141,16 +140,8 @@ class OutgoingConnection:
     ``cancel``: ends the call.
     """
 
-    def __init__(
-        self,
-        market_id: str,
-        number: int,
-        send: Send,
-        outbox: Outbox,
-        cancel: Callable[[], None],
-        traffic: Traffic,
-    ) -> None:
-        self.market_id, self.worker_id, self._traffic = market_id, "", traffic
+    def __init__(self, market_id: str, number: int, send: Send, outbox: Outbox, cancel: Callable[[], None]) -> None:
+        self.market_id, self.worker_id = market_id, ""
         self._number, self._send, self._outbox, self._cancel = number, send, outbox, cancel
         self._sent = self._order = 0
         self._welcomed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -162,7 +153,6 @@ class OutgoingConnection:
                 self._outbox.send(courier_pb.ConnectResponse.FromString(frame.body))
                 self._welcome()
                 return False
-            self._traffic.gaps += 1
             self.lose()  # a message is missing
         elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
             self._outbox.end()
@@ -212,14 +202,11 @@ class EdgeSide:
     ``routes``: the worker of each market, with its epoch.
     """
 
-    def __init__(self, connection: Client, edge_id: str, directory: NatsDirectory, traffic: Traffic) -> None:
-        self._directory, self._traffic = directory, traffic
+    def __init__(self, connection: Client, edge_id: str, directory: NatsDirectory, metrics: BusMetrics) -> None:
+        self._directory, self._metrics = directory, metrics
         self._connection, self._edge_id = connection, edge_id
         self._sender = Sender[pb.EdgeFrame](
-            connection,
-            lambda frames: pb.EdgeFrames(edge_id=edge_id, frames=frames),
-            lambda: self._requests,
-            traffic,
+            connection, lambda frames: pb.EdgeFrames(edge_id=edge_id, frames=frames), lambda: self._requests
         )
         # Unary calls in progress.
         self._requests = 0
@@ -227,7 +214,6 @@ class EdgeSide:
         # matches no call of this one.
         self._numbers = itertools.count(secrets.randbits(63))
         self._open: dict[int, Outgoing] = {}
-        self.metrics = BusMetrics(traffic, self._open.__len__, lambda: self._sender.waiting)
         # The same calls by market, because thousands of streams can be open when one market moves.
         self._by_market: defaultdict[str, dict[int, Outgoing]] = defaultdict(dict)
         # Calls without any response yet, and those that had none at the last check either.
@@ -262,12 +248,12 @@ class EdgeSide:
             raise
         finally:
             self._requests -= 1
-        self._traffic.requests.labels(market_id).observe(perf_counter() - began_s)
+        self._metrics.requests.labels(market_id).observe(perf_counter() - began_s)
         return response
 
     async def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         number = next(self._numbers)
-        outgoing = OutgoingStream(market_id, number, self._send_to_worker, self._traffic)
+        outgoing = OutgoingStream(market_id, number, self._send_to_worker)
         self._begin(number, outgoing, _first_frame(number, pb.EDGE_FRAME_KIND_STREAM, call))
         try:
             async for response in outgoing.responses():
@@ -278,7 +264,7 @@ class EdgeSide:
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> OutgoingConnection:
         number = next(self._numbers)
         cancel = partial(self._cancel, number)
-        outgoing = OutgoingConnection(market_id, number, self._send_to_worker, outbox, cancel, self._traffic)
+        outgoing = OutgoingConnection(market_id, number, self._send_to_worker, outbox, cancel)
         self._begin(number, outgoing, _first_frame(number, pb.EDGE_FRAME_KIND_CONNECT, call))
         return outgoing
 

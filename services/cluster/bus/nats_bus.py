@@ -23,7 +23,7 @@ from services.cluster.bus.control import Handler, receive_commands
 from services.cluster.bus.directory import NatsDirectory
 from services.cluster.bus.edge_side import EdgeSide, OutgoingConnection
 from services.cluster.bus.presence import EVERY_S, Heartbeat, presence_of
-from services.cluster.bus.sending import BusMetrics, Traffic
+from services.cluster.bus.sending import BusMetrics
 from services.cluster.bus.worker_side import MarketOnBus, WorkerSide
 from services.runtime.cluster_settings import ClusterSettings, advertised
 from services.runtime.nats import NatsError, close_nats, connect_nats, flush_all, is_forbidden
@@ -46,10 +46,10 @@ class NatsBus:
         self.connection = connection
         self.heartbeat = Heartbeat(connection, presence_of(process_id, role))
         self.directory = NatsDirectory(connection, may_write=role == WORKER)
-        self._traffic = traffic = Traffic()
+        self.metrics = BusMetrics()
         self._edge, self._worker = (
-            EdgeSide(connection, process_id, self.directory, traffic),
-            WorkerSide(connection, self.heartbeat, traffic),
+            EdgeSide(connection, process_id, self.directory, self.metrics),
+            WorkerSide(connection, self.heartbeat),
         )
         self._tasks: list[asyncio.Task[None]] = []
         # Fails with an error when this process can no longer take part in the cluster.
@@ -57,7 +57,7 @@ class NatsBus:
 
     async def start(self) -> None:
         """Receive messages and announce this process."""
-        side = self._side
+        side = self._worker if self.heartbeat.presence.role == WORKER else self._edge
         await side.start()
         own = self.heartbeat.presence
         await self.connection.subscribe(subjects.presence(own.role, own.process_id), cb=self._hear_own_name)
@@ -68,14 +68,6 @@ class NatsBus:
     async def stop(self) -> None:
         await self.heartbeat.end()
         await end_tasks(self._tasks)
-
-    @property
-    def metrics(self) -> BusMetrics:
-        return self._side.metrics
-
-    @property
-    def _side(self) -> EdgeSide | WorkerSide:
-        return self._worker if self.heartbeat.presence.role == WORKER else self._edge
 
     @property
     def processes(self) -> list[pb.Presence]:
@@ -152,7 +144,7 @@ class NatsBus:
             await self._reconnected.wait()
             self._reconnected.clear()
             self.heartbeat.presence.connection += 1
-            self._traffic.reconnects += 1
+            self.metrics.reconnects += 1
             self.heartbeat.announce()
             self._edge.lose_all()
 

@@ -5,16 +5,18 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
-from typing import Generic, Protocol, TypeVar
+from dataclasses import dataclass
+from typing import Generic, TypeVar
 
 import nats.errors
 from google.protobuf.message import Message
 from nats.aio.client import Client
 from prometheus_client import Histogram
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client.core import CounterMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
+
+from gig.v1 import bus_pb2 as pb
 
 log = logging.getLogger(__name__)
 
@@ -24,41 +26,17 @@ log = logging.getLogger(__name__)
 REQUEST_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5)
 
 
-def _request_seconds() -> Histogram:
-    text = "Time from sending a call to a worker until its response arrives"
-    return Histogram("gig_bus_request_seconds", text, ["market"], registry=None, buckets=REQUEST_S)
-
-
-@dataclass(slots=True)
-class Traffic:
-    """What a process has sent, as plain numbers, because every frame changes them.
-
-    ``gaps``: missing frames of streams that this process noticed. ``reconnects``: how often this process reconnected.
-    ``requests``: seconds of unary calls, by market.
-    """
-
-    frames: int = 0
-    messages: int = 0
-    gaps: int = 0
-    reconnects: int = 0
-    requests: Histogram = field(default_factory=_request_seconds)
-
-
 class BusMetrics(Collector):
-    """``open_calls``: returns the number of calls in progress. ``waiting``: returns the number of unsent frames."""
+    """``reconnects``: how often this process reconnected. ``requests``: seconds of unary calls, by market."""
 
-    def __init__(self, traffic: Traffic, open_calls: Callable[[], int], waiting: Callable[[], int]) -> None:
-        self._traffic, self._open_calls, self._waiting = traffic, open_calls, waiting
+    def __init__(self) -> None:
+        self.reconnects = 0
+        text = "Time from sending a call to a worker until its response arrives"
+        self.requests = Histogram("gig_bus_request_seconds", text, ["market"], registry=None, buckets=REQUEST_S)
 
     def collect(self) -> Iterator[Metric]:
-        sent = self._traffic
-        yield CounterMetricFamily("gig_bus_frames", "Frames sent over the bus", sent.frames)
-        yield CounterMetricFamily("gig_bus_messages", "Messages with these frames", sent.messages)
-        yield CounterMetricFamily("gig_bus_gaps", "Streams that began again because a frame was missing", sent.gaps)
-        yield CounterMetricFamily("gig_bus_reconnects", "Lost connections to NATS that were restored", sent.reconnects)
-        yield GaugeMetricFamily("gig_bus_open_calls", "Calls and streams in progress over the bus", self._open_calls())
-        yield GaugeMetricFamily("gig_bus_waiting_frames", "Frames that are not sent yet", self._waiting())
-        yield from sent.requests.collect()
+        yield CounterMetricFamily("gig_bus_reconnects", "Lost connections to NATS that were restored", self.reconnects)
+        yield from self.requests.collect()
 
 
 # --- Sending
@@ -72,11 +50,7 @@ PATIENCE_S = 0.02
 MANY, GATHER_S = 4, 0.001
 
 
-class Frame(Protocol):
-    body: bytes
-
-
-F = TypeVar("F", bound=Frame)
+F = TypeVar("F", pb.EdgeFrame, pb.WorkerFrame)
 
 
 @dataclass(slots=True)
@@ -95,14 +69,10 @@ class Sender(Generic[F]):
     """
 
     def __init__(
-        self,
-        connection: Client,
-        to_message: Callable[[list[F]], Message],
-        in_progress: Callable[[], int],
-        traffic: Traffic,
+        self, connection: Client, to_message: Callable[[list[F]], Message], in_progress: Callable[[], int]
     ) -> None:
-        self._connection, self._to_message, self._traffic = connection, to_message, traffic
-        self._in_progress = in_progress
+        self._connection, self._in_progress = connection, in_progress
+        self._to_message: Callable[[list[F]], Message] = to_message
         self._waiting: dict[str, list[_Batch[F]]] = {}
         self._wake = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
@@ -122,11 +92,6 @@ class Sender(Generic[F]):
             self._wake.set()
         elif self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(PATIENCE_S, self._wake.set)
-
-    @property
-    def waiting(self) -> int:
-        """Return the number of frames that are not sent yet."""
-        return sum(len(batch.frames) for batches in self._waiting.values() for batch in batches)
 
     async def run(self) -> None:
         """Send frames until cancelled."""
@@ -150,8 +115,6 @@ class Sender(Generic[F]):
     async def _publish(self, subject: str, batch: _Batch[F]) -> None:
         """Send a message. Lost frames are noticed when the connection is back."""
         message = self._to_message(batch.frames).SerializeToString()
-        self._traffic.messages += 1
-        self._traffic.frames += len(batch.frames)
         try:
             await self._connection.publish(subject, message, batch.reply)
         except (nats.errors.Error, OSError) as error:

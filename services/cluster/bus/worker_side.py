@@ -29,7 +29,7 @@ from services.calls.worker import EDGE_REQUESTS, CourierConnection, MarketCalls
 from services.cluster.bus import subjects
 from services.cluster.bus.edge_side import WINDOW
 from services.cluster.bus.presence import Heartbeat, Peers
-from services.cluster.bus.sending import BusMetrics, Sender, Traffic
+from services.cluster.bus.sending import Sender
 from services.runtime.nats import flush_all
 
 # --- One call or stream
@@ -122,8 +122,8 @@ class IncomingStream:
 class IncomingConnection:
     """A courier's stream. It is the outbox of the worker: services.calls.worker.Outbox."""
 
-    def __init__(self, service: MarketCalls, frame: pb.EdgeFrame, send: Send, traffic: Traffic) -> None:
-        self._service, self._frame, self._send, self._traffic = service, frame, send, traffic
+    def __init__(self, service: MarketCalls, frame: pb.EdgeFrame, send: Send) -> None:
+        self._service, self._frame, self._send = service, frame, send
         # None ends the stream.
         self._frames: asyncio.Queue[pb.EdgeFrame | None] = asyncio.Queue()
         self._order = 0
@@ -151,7 +151,6 @@ class IncomingConnection:
         while (frame := await self._frames.get()) is not None:
             received += 1
             if frame.order != received:
-                self._traffic.gaps += 1
                 raise NotServed("")  # a frame is missing: the edge begins again
             if frame.kind == pb.EDGE_FRAME_KIND_MESSAGE:
                 await connection.handle(courier_pb.ConnectRequest.FromString(frame.body))
@@ -208,19 +207,17 @@ class MarketOnBus:
 
 
 class WorkerSide:
-    def __init__(self, connection: Client, heartbeat: Heartbeat, traffic: Traffic) -> None:
-        self._connection, self._heartbeat, self._traffic = connection, heartbeat, traffic
+    def __init__(self, connection: Client, heartbeat: Heartbeat) -> None:
+        self._connection, self._heartbeat = connection, heartbeat
         worker_id = self._worker_id = heartbeat.presence.process_id
         self._sender = Sender[pb.WorkerFrame](
             connection,
             lambda frames: pb.WorkerFrames(worker_id=worker_id, frames=frames),
             lambda: len(self._tasks) - len(self._streams),
-            traffic,
         )
         self._streams: dict[Key, IncomingStream | IncomingConnection] = {}
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
         self.edges = Peers()
-        self.metrics = BusMetrics(traffic, self._tasks.__len__, lambda: self._sender.waiting)
 
     async def start(self) -> None:
         """Receive frames for open streams, and the heartbeats of edges."""
@@ -281,7 +278,7 @@ class WorkerSide:
             stream = (
                 IncomingStream(service, frame, send)
                 if frame.kind == pb.EDGE_FRAME_KIND_STREAM
-                else IncomingConnection(service, frame, send, self._traffic)
+                else IncomingConnection(service, frame, send)
             )
             self._streams[received.edge_id, frame.number] = stream
             self._start(market_id, received.edge_id, frame, stream.run())

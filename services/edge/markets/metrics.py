@@ -13,34 +13,19 @@ from prometheus_client.registry import Collector
 class RoutingMetrics(Collector):
     """Numbers by market, read at each scrape. They are plain counters, because every call changes them.
 
-    ``calls``: calls and streams that were passed on. ``retries``: attempts repeated because no worker responded.
-    ``waiting``: calls that wait for a worker now. ``streams``: open courier streams. ``resumed``: streams that
-    continued with another worker. ``served``: returns for each market whether a worker serves it, as far as this edge
-    knows.
+    ``calls``: calls and streams that were passed on. ``served``: returns for each market whether a worker serves it, as
+    far as this edge knows.
     """
 
     def __init__(self, served: Callable[[], Mapping[str, bool]]) -> None:
         self._served = served
         self.calls: Counter[str] = Counter()
-        self.retries: Counter[str] = Counter()
-        self.waiting: Counter[str] = Counter()
-        self.streams: Counter[str] = Counter()
-        self.resumed: Counter[str] = Counter()
 
     def collect(self) -> Iterator[Metric]:
         served = self._served()
         families = (
             (GaugeMetricFamily, "gig_edge_market_served", "1 if the edge knows a worker for it", served),
             (CounterMetricFamily, "gig_edge_calls", "Calls and streams passed to the workers of a market", self.calls),
-            (CounterMetricFamily, "gig_edge_retries", "Further attempts to reach a worker", self.retries),
-            (GaugeMetricFamily, "gig_edge_waiting_calls", "Calls that wait for a worker", self.waiting),
-            (GaugeMetricFamily, "gig_edge_courier_streams", "Open courier streams at this edge", self.streams),
-            (
-                CounterMetricFamily,
-                "gig_edge_resumed_streams",
-                "Courier streams that continued with another worker",
-                self.resumed,
-            ),
         )
         for kind, name, text, by_market in families:
             family = kind(name, text, labels=["market"])

@@ -15,7 +15,6 @@ from services.calls.bus import Bus
 from services.calls.call import Call
 from services.calls.errors import FailedCall
 from services.calls.worker import CourierConnection, Outbox
-from services.edge.markets.metrics import RoutingMetrics
 
 # The edge stops reading from the app when this many of its messages are unacknowledged.
 MAX_UNACKNOWLEDGED = 256
@@ -31,7 +30,7 @@ Sent = pb.ConnectRequest | pb.Refusal
 class ResumedConnection:
     """A proxy that acts as the CourierConnection towards the edge, and as the Outbox towards the worker."""
 
-    def __init__(self, bus: Bus, market_id: str, call: Call[pb.Hello], outbox: Outbox, metrics: RoutingMetrics) -> None:
+    def __init__(self, bus: Bus, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> None:
         self._bus, self._market_id, self._call, self._outbox = bus, market_id, call, outbox
         self._token, self._last_received = call.request.resume_token, call.request.last_received
         # Unacknowledged messages, in order. They are resent to the next worker, which handles each number once.
@@ -41,8 +40,6 @@ class ResumedConnection:
         self._resuming: asyncio.Task[None] | None = None
         self._welcomed = self._finished = self._closed = self._lost = False
         self._connection: CourierConnection = bus.connect(market_id, call, self)
-        self._metrics = metrics
-        metrics.streams[market_id] += 1
 
     # --- from the edge to the worker
 
@@ -68,8 +65,6 @@ class ResumedConnection:
             self._connection.finish()
 
     def close(self) -> None:
-        if not self._closed:
-            self._metrics.streams[self._market_id] -= 1
         self._closed = True
         if self._resuming is not None:
             self._resuming.cancel()
@@ -113,7 +108,6 @@ class ResumedConnection:
                 continue
             if not self._lost:
                 self._resuming = None
-                self._metrics.resumed[self._market_id] += 1
                 await self._send_again()
                 return
         self._outbox.end(NotServed(self._market_id))

@@ -82,7 +82,7 @@ class Router:
 
         Raises NotServed while the market is not known. The app then connects again.
         """
-        return ResumedConnection(self._bus, self._market_of(call), call, outbox, self.metrics)
+        return ResumedConnection(self._bus, self._market_of(call), call, outbox)
 
     def market_ids(self, viewer: Caller | None = None) -> list[str]:
         """Return the ids of the markets that a viewer may see, sorted; all without a viewer. Raises NotAllowed."""
@@ -157,13 +157,8 @@ class Router:
 
         ``market_id``: empty while the market is not known.
         """
-        self.metrics.waiting[market_id] += 1
-        try:
-            async with nullcontext() if call.slot is None else call.slot.released():
-                await self._bus.wait_for_worker(market_id, at_most_s)
-        finally:
-            self.metrics.waiting[market_id] -= 1
-        self.metrics.retries[market_id] += 1
+        async with nullcontext() if call.slot is None else call.slot.released():
+            await self._bus.wait_for_worker(market_id, at_most_s)
 
     async def _respond_later(self, market_id: str, call: Call[Any], until_s: float) -> bytes:
         """Try again until a worker responds.

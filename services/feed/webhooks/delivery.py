@@ -206,9 +206,7 @@ class Delivery:
             if (body := await self._body(event)) is None:
                 log.warning("Webhook %s misses event %s: NATS has dropped it", self._subscription.id, event.event_id)
                 return None
-            with self._metrics.seconds.labels(self._subscription.id).time():
-                response = await self._sender.send(self._subscription, event.event_id, body)
-        self._metrics.attempts.labels(self._subscription.id, str(response.status or "none")).inc()
+            response = await self._sender.send(self._subscription, event.event_id, body)
         if not response.accepted and monotonic() >= self._warned_s + WARN_EVERY_S:
             self._warned_s = monotonic()
             log.warning("Webhook %s does not accept events (%s). Trying again", self._subscription.id, response)

@@ -96,7 +96,6 @@ class LogWriter:
             kind = type(error).__name__
             self._fail(MarketUnavailable("LOG_UNAVAILABLE", f"the event log cannot be written ({kind})"))
             raise
-        self._metrics.appended.observe(len(batch))
         self.durable_sequence = batch[-1].event.sequence
         self._publish(batch)
         while self._waiting and self._waiting[0][0] <= self.durable_sequence:

@@ -119,8 +119,7 @@ class LocationIntake:
 
     ``report``: called with the error of a batch that the server cannot process. ``accepted``:
     number of accepted positions. ``refused``: number of batches with refused positions. ``reasons``: number of unused
-    positions by reason. ``unordered``: number of batches that were not in order of time. ``wake``: called when
-    something waits for the next drain.
+    positions by reason. ``wake``: called when something waits for the next drain.
     """
 
     def __init__(
@@ -137,7 +136,7 @@ class LocationIntake:
         self._trail, self._wake = trail, wake
         self._after_drain: list[Callable[[], None]] = []
         self._waiting: list[PendingBatch] = []
-        self.accepted = self.refused = self.unordered = 0
+        self.accepted = self.refused = 0
         self.reasons: Counter[str] = Counter(dict.fromkeys([*REASONS.values(), SHAPE, FAILED], 0))
 
     @property
@@ -248,7 +247,6 @@ class LocationIntake:
         backwards = np.zeros(times.size, bool)
         backwards[1:] = times[1:] < times[:-1]
         backwards[starts] = False
-        self.unordered += int(np.logical_or.reduceat(backwards, starts).sum())
         if good.all() and not backwards.any():
             ends: Ints = starts + lengths - 1
             return ends

@@ -11,7 +11,6 @@ from dispatcher import policy
 from dispatcher.log.connecting import Connector
 from dispatcher.log.store import open_pool
 from services.cluster.bus.nats_bus import joined
-from services.cluster.replica import ReplicaMetrics
 from services.cluster.worker import Worker
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
@@ -30,9 +29,8 @@ async def running_worker(postgres: EmbeddedPostgres, nats: LocalNats, market_id:
     markets = Markets(settings, (), pool, postgres.dsn, registry, may_be_empty=True)
     try:
         async with joined(settings, name, "worker") as bus:
-            metrics = ReplicaMetrics(registry, bus.heartbeat.presence, markets.standby_lags)
             worker = Worker(
-                [MarketConfig(market_id, policy.load("plain"))], markets, bus, name, metrics, Connector(postgres.dsn)
+                [MarketConfig(market_id, policy.load("plain"))], markets, bus, name, Connector(postgres.dsn)
             )
             yield worker
             await worker.stop()

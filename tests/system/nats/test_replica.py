@@ -15,7 +15,7 @@ from prometheus_client import CollectorRegistry
 from dispatcher import policy
 from dispatcher.core.errors import StaleWriter
 from services.cluster.bus.nats_bus import joined
-from services.cluster.replica import Replica, ReplicaMetrics
+from services.cluster.replica import Replica
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.cluster_settings import ClusterSettings
@@ -66,8 +66,7 @@ async def test_a_worker_tries_to_take_over_only_from_the_last_holder(
             await stack.enter_async_context(joined(ClusterSettings(nats=nats.urls(role)), f"{role}-{market_id}", role))
             for role in ("edge", "worker")
         ]
-        metrics = ReplicaMetrics(CollectorRegistry(), bus.heartbeat.presence, markets.standby_lags)
-        replica = Replica(MarketConfig(market_id, policy.load("plain")), markets, bus, f"worker-{market_id}", metrics)
+        replica = Replica(MarketConfig(market_id, policy.load("plain")), markets, bus, f"worker-{market_id}")
         replica.note_given_up(epoch - 1 if served_again else epoch)
         replica.note_served(epoch)
         stack.push_async_callback(end_tasks, [asyncio.create_task(replica.run())])
@@ -88,8 +87,7 @@ async def test_a_worker_stops_when_it_hears_of_a_later_epoch(nats: LocalNats, ma
             await stack.enter_async_context(joined(ClusterSettings(nats=nats.urls(role)), f"{role}-{market_id}", role))
             for role in ("edge", "worker")
         ]
-        metrics = ReplicaMetrics(CollectorRegistry(), bus.heartbeat.presence, markets.standby_lags)
-        replica = Replica(MarketConfig(market_id, policy.load("plain")), markets, bus, f"worker-{market_id}", metrics)
+        replica = Replica(MarketConfig(market_id, policy.load("plain")), markets, bus, f"worker-{market_id}")
         stack.push_async_callback(end_tasks, [asyncio.create_task(replica.run())])
         await edge.wait_for_worker(market_id, LONG_S)
         host = markets.runtimes[market_id].host

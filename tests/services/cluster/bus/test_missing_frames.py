@@ -11,7 +11,6 @@ from dispatcher.core.errors import NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.cluster.bus.edge_side import OutgoingConnection, OutgoingStream
-from services.cluster.bus.sending import Traffic
 from services.cluster.bus.worker_side import IncomingConnection
 from tests.support.echo import App, Echo
 
@@ -23,19 +22,17 @@ def ignore(*_arguments: Any, **_named: Any) -> None:
 
 
 async def test_a_stream_of_answers_ends_at_a_gap() -> None:
-    traffic = Traffic()
-    stream = OutgoingStream("paris", 1, ignore, traffic)
+    stream = OutgoingStream("paris", 1, ignore)
     for order in (1, 3):
         stream.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=str(order).encode()))
     responses = stream.responses()
     assert await anext(responses) == b"1"
     with pytest.raises(NotServed):
         await anext(responses)
-    assert traffic.gaps == 1
 
 
 async def test_a_stream_of_answers_does_not_end_in_order_if_the_last_one_is_missing() -> None:
-    stream = OutgoingStream("paris", 1, ignore, Traffic())
+    stream = OutgoingStream("paris", 1, ignore)
     stream.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=1, body=b"1"))
     stream.receive(pb.WorkerFrame(number=1, kind=pb.WORKER_FRAME_KIND_END, order=2))
     responses = stream.responses()
@@ -45,14 +42,13 @@ async def test_a_stream_of_answers_does_not_end_in_order_if_the_last_one_is_miss
 
 
 async def test_a_couriers_stream_begins_again_if_a_message_to_the_app_is_missing() -> None:
-    app, traffic = App(), Traffic()
-    connection = OutgoingConnection("paris", 1, ignore, app, ignore, traffic)
+    app = App()
+    connection = OutgoingConnection("paris", 1, ignore, app, ignore)
     body = courier_pb.ConnectResponse(welcome=courier_pb.Welcome()).SerializeToString()
     for order in (1, 3):
         connection.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=body))
     assert isinstance(await app.received.get(), courier_pb.ConnectResponse)
     assert isinstance(await app.received.get(), NotServed)
-    assert traffic.gaps == 1
 
 
 async def test_a_worker_asks_for_a_new_beginning_if_a_message_of_the_app_is_missing() -> None:
@@ -64,7 +60,7 @@ async def test_a_worker_asks_for_a_new_beginning_if_a_message_of_the_app_is_miss
     def send(frame: pb.WorkerFrame, **_patience: bool) -> None:
         sent.put_nowait(frame)
 
-    stream = IncomingConnection(echo, first, send, Traffic())
+    stream = IncomingConnection(echo, first, send)
     serving = asyncio.create_task(stream.run())
     offline = courier_pb.ConnectRequest(number=2, go_offline=courier_pb.GoOffline()).SerializeToString()
     stream.receive(pb.EdgeFrame(number=7, kind=pb.EDGE_FRAME_KIND_MESSAGE, order=2, body=offline))

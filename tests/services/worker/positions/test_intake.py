@@ -112,7 +112,6 @@ def test_the_order_of_positions_does_not_matter(order: list[int]) -> None:
     intake.drain()
     assert not refused
     assert int(index.positions_e7(np.array([1]))[0][0]) == to_e7(40.707)
-    assert intake.unordered == (order != sorted(order))
 
 
 @pytest.mark.parametrize("seconds", EXTREME_SECONDS)

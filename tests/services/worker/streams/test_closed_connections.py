@@ -10,7 +10,6 @@ from gig.v1 import courier_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import COURIER, Caller
 from services.cluster.bus.edge_side import OutgoingConnection
-from services.cluster.bus.sending import Traffic
 from services.worker.streams.connection import Connection
 from tests.support.echo import App
 from tests.support.hosting import hosted
@@ -31,7 +30,7 @@ async def test_a_worker_keeps_nothing_of_a_closed_connection(pool: asyncpg.Pool)
 
 async def test_an_edge_lets_go_of_the_outbox_of_a_closed_connection() -> None:
     app = App()
-    connection = OutgoingConnection("paris", 1, lambda *_: None, app, lambda: None, Traffic())
+    connection = OutgoingConnection("paris", 1, lambda *_: None, app, lambda: None)
     connection.close()
     outbox = weakref.ref(app)
     del app
