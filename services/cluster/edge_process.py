@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
 
 from services.cluster.bus.nats_bus import joined
 from services.edge.edge import Edge, edge_config
 from services.runtime.cluster_settings import ClusterSettings, advertised
 from services.runtime.metrics import loop_lag, measure_loop_lag, process_registry
 from services.runtime.process import stop_event, write_ready_file
+from services.runtime.tasks import wait_for
 
 log = logging.getLogger(__name__)
 
@@ -26,8 +26,7 @@ async def run_edge(settings: ClusterSettings) -> None:
     """
     stop, config, registry = stop_event(), edge_config(settings), process_registry()
     async with joined(settings, settings.process_name, ROLE) as bus:
-        with suppress(TimeoutError):  # the heartbeats of workers name the markets too
-            await asyncio.wait_for(bus.directory.read.wait(), DIRECTORY_LIMIT_S)
+        await wait_for(bus.directory.read, DIRECTORY_LIMIT_S)  # the heartbeats of workers name the markets too
         registry.register(bus.metrics)
         edge = Edge(settings, config, bus, registry)
         await edge.start()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 
 from nats.aio.client import Client
 from nats.aio.msg import Msg
@@ -14,7 +13,7 @@ from services.cluster.bus import subjects
 from services.cluster.bus.control import Record, command
 from services.cluster.bus.directory import directory_of_operator
 from services.cluster.bus.presence import EVERY_S
-from services.runtime.tasks import end_tasks
+from services.runtime.tasks import end_tasks, wait_for
 
 # --- Listing
 
@@ -44,9 +43,7 @@ async def known_markets(connection: Client) -> list[str]:
     """Return the markets in the directory, including unserved ones. The list is empty without JetStream."""
     directory = await directory_of_operator(connection)
     reading = asyncio.create_task(directory.run())
-    with suppress(TimeoutError):
-        async with asyncio.timeout(LISTEN_S):
-            await directory.read.wait()
+    await wait_for(directory.read, LISTEN_S)
     await end_tasks([reading])
     return sorted(directory.markets)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator, Mapping
-from contextlib import suppress
 from time import monotonic
 from typing import Any
 
@@ -20,7 +19,7 @@ from gig.v1 import bus_pb2 as pb
 from services.cluster.bus.nats_bus import NatsBus
 from services.cluster.bus.worker_side import MarketOnBus
 from services.runtime.logs import redact_error, redacted_traceback
-from services.runtime.tasks import end_tasks
+from services.runtime.tasks import end_tasks, wait_for
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, entry_of
 
@@ -200,9 +199,7 @@ class Replica:
         self._announce_loading()
         while self._epoch <= self._left_epoch and (left_s := self._not_before_s - monotonic()) > 0:
             self._epoch_changed.clear()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(left_s):
-                    await self._epoch_changed.wait()
+            await wait_for(self._epoch_changed, left_s)
 
     def _announce_loading(self) -> None:
         # Keep announcing GIVEN_UP for as long as possible: other workers may have to take the lock by force.

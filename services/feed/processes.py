@@ -26,7 +26,7 @@ from services.feed.webhooks.subscriptions import Subscriptions
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.metrics import process_registry, status_page
 from services.runtime.nats import connected
-from services.runtime.tasks import end_tasks
+from services.runtime.tasks import end_tasks, run_together
 
 log = logging.getLogger(__name__)
 
@@ -56,7 +56,7 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
                 announced(client, settings, FEED, port),
             ):
                 log.info("Publishing to the stream %s; metrics and health checks on port %d", streams.EVENTS, port)
-                await until_stopped(client, _together(feed.run(), database.watch()))
+                await until_stopped(client, run_together(feed.run(), database.watch()))
         finally:
             pool.terminate()
 
@@ -102,14 +102,6 @@ async def until_stopped(client: Client, work: Coroutine[Any, Any, None]) -> None
     finally:
         for number in SIGNALS:
             loop.remove_signal_handler(number)
-        await end_tasks(tasks)
-
-
-async def _together(*parts: Coroutine[Any, Any, None]) -> None:
-    tasks = [asyncio.ensure_future(part) for part in parts]
-    try:
-        await asyncio.gather(*tasks)
-    finally:
         await end_tasks(tasks)
 
 

@@ -9,7 +9,6 @@ import asyncio
 import logging
 import subprocess
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from functools import cache
 from math import inf
 from pathlib import Path
@@ -24,6 +23,7 @@ from services.local import osrm
 from services.local.nats import HOST, free_port
 from services.routing.client import RouterClient, RouterError
 from services.runtime.logs import redact_error
+from services.runtime.tasks import wait_for
 
 log = logging.getLogger(__name__)
 
@@ -83,9 +83,7 @@ class WatchedServer:
                 self._mark_down(str(error))
             else:
                 self._mark_up()
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(PROBE_UP_S):
-                        await self._failed.wait()
+                await wait_for(self._failed, PROBE_UP_S)
             if not self.is_up:
                 await asyncio.sleep(PROBE_DOWN_S)
 

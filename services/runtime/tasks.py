@@ -1,4 +1,4 @@
-"""Tasks of the event loop: run them at regular intervals, and end them even if they lose a cancellation."""
+"""Tasks of the event loop: limit their waits, run them regularly, and end them even if they lose a cancellation."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import asyncio
 import gc
 import logging
 from abc import ABC, abstractmethod
-from collections.abc import Coroutine, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 from services.runtime.logs import redacted_traceback
@@ -37,6 +38,39 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     await asyncio.gather(*ended, return_exceptions=True)
     if interrupted:
         raise asyncio.CancelledError
+
+
+async def run_together(*parts: Coroutine[Any, Any, None]) -> None:
+    """Run coroutines until all have returned or one fails.
+
+    A TaskGroup would cancel the others only once, and the NATS client can swallow that.
+    """
+    tasks = [asyncio.create_task(part) for part in parts]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        await end_tasks(tasks)
+
+
+async def wait_for(event: asyncio.Event, seconds: float | None) -> bool:
+    """Wait until the event is set, at most for some wall seconds. Return whether it is set."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()
+    # The event may have been set together with the timeout.
+    return event.is_set()
+
+
+@asynccontextmanager
+async def time_limit(seconds: float | None, error: Callable[[], Exception]) -> AsyncIterator[asyncio.Timeout]:
+    """Cancel the block after some wall seconds, and raise ``error()``. A TimeoutError of the block itself passes."""
+    try:
+        async with asyncio.timeout(seconds) as limit:
+            yield limit
+    except TimeoutError:
+        if not limit.expired():
+            raise
+        raise error() from None
 
 
 def run_process(main: Coroutine[Any, Any, None]) -> None:

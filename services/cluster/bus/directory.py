@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from contextlib import suppress
 from dataclasses import asdict
 from time import monotonic
 
@@ -26,7 +25,7 @@ from dispatcher.core.errors import NotFound
 from dispatcher.core.formatting import shortened
 from services.calls.bus import Directory, MarketEntry
 from services.cluster.bus import subjects
-from services.runtime.tasks import end_tasks
+from services.runtime.tasks import run_together, wait_for
 
 log = logging.getLogger(__name__)
 
@@ -91,7 +90,7 @@ class NatsDirectory(Directory):
             try:
                 bucket = await self._bucket()
                 reported = False
-                await self._watch_and_store(bucket)
+                await run_together(self._watch(), self._store(bucket))
             except (BucketNotFoundError, NotFoundError):
                 await asyncio.sleep(RETRY_S)  # the first worker creates it
             except Exception as error:  # an unexpected error must not end the watch either
@@ -126,16 +125,6 @@ class NatsDirectory(Directory):
         except nats.errors.Error:
             return await self._jetstream.create_key_value(KeyValueConfig(BUCKET))
 
-    async def _watch_and_store(self, bucket: KeyValue) -> None:
-        """Watch and store until either fails. A TaskGroup cancels only once, and the NATS client can swallow that."""
-        parts = [asyncio.create_task(self._watch()), asyncio.create_task(self._store(bucket))]
-        try:
-            done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_EXCEPTION)
-            for part in done:
-                part.result()
-        finally:
-            await end_tasks(parts)
-
     async def _watch(self) -> None:
         """Read each new entry. A consumer would need more rights: it can deliver entries to any subject."""
         after = 0
@@ -146,9 +135,7 @@ class NatsDirectory(Directory):
                 if error.err_code != NO_MESSAGE:
                     raise
                 self.read.set()
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(READ_EVERY_S):
-                        await self._outdated.wait()
+                await wait_for(self._outdated, READ_EVERY_S)
                 self._outdated.clear()
                 continue
             after = found.seq or 0

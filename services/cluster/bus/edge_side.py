@@ -7,7 +7,6 @@ import itertools
 import secrets
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable
-from contextlib import suppress
 from functools import partial
 from time import perf_counter
 from typing import Any, Protocol
@@ -26,6 +25,7 @@ from services.cluster.bus import subjects
 from services.cluster.bus.directory import NatsDirectory
 from services.cluster.bus.presence import Peers, Processes, began_again
 from services.cluster.bus.sending import BusMetrics, Sender
+from services.runtime.tasks import wait_for
 
 # --- One call or stream
 
@@ -270,9 +270,7 @@ class EdgeSide:
 
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
         # Not asyncio.wait_for: in Python 3.11 it can ignore the cancellation of a caller who has given up.
-        with suppress(TimeoutError):
-            async with asyncio.timeout(at_most_s):
-                await self._served[market_id].wait()
+        await wait_for(self._served[market_id], at_most_s)
 
     def remove_silent_workers(self) -> None:
         """End the calls of workers that send no heartbeats."""

@@ -216,6 +216,5 @@ async def announced(connection: Client, settings: ClusterSettings, role: str, po
     try:
         yield
     finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await end_tasks([task])
         await heartbeat.end()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from time import monotonic
 
 from google.protobuf.timestamp_pb2 import Timestamp
@@ -13,6 +12,7 @@ from nats.aio.msg import Msg
 
 from gig.v1 import bus_pb2 as pb
 from services.cluster.bus import subjects
+from services.runtime.tasks import wait_for
 
 # Wall seconds between two heartbeats.
 EVERY_S = 0.5
@@ -74,9 +74,7 @@ class Heartbeat:
             self._changed.clear()
             if self._connection.is_connected:
                 await self._connection.publish(self._subject, self.presence.SerializeToString())
-            with suppress(TimeoutError):
-                async with asyncio.timeout(EVERY_S):
-                    await self._changed.wait()
+            await wait_for(self._changed, EVERY_S)
 
     async def end(self) -> None:
         """Announce that this process is shutting down cleanly, so that it does not count as lost."""

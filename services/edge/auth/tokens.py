@@ -7,9 +7,10 @@ import hashlib
 import math
 import time
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import jwt
@@ -20,6 +21,7 @@ from services.calls.caller import ROLES, Caller
 from services.edge.auth.claims import AUDIENCE, ROLE_CLAIM, id_of_subject, roles_at
 from services.edge.auth.keys import KeyFile, VerifyingKey
 from services.edge.auth.provider import Provider, unavailable
+from services.runtime.tasks import time_limit
 
 # Seconds by which the clock of a token's issuer may differ from ours.
 LEEWAY_S = 30.0
@@ -243,14 +245,8 @@ def _invalid(why: str, **metadata: str) -> NoCaller:
     return NoCaller("TOKEN_INVALID", f"the token is not valid: {why}", **metadata)
 
 
-@asynccontextmanager
-async def until_token_expires(caller: Caller) -> AsyncIterator[None]:
+def until_token_expires(caller: Caller) -> AbstractAsyncContextManager[asyncio.Timeout]:
     """Cancel the block when the caller's token expires, and raise NoCaller."""
     seconds_left = caller.seconds_left()
-    try:
-        async with asyncio.timeout(None if seconds_left == float("inf") else max(seconds_left, 0.0)) as limit:
-            yield
-    except TimeoutError:
-        if not limit.expired():
-            raise
-        raise NoCaller("TOKEN_EXPIRED", "the token has expired: connect again with a new one") from None
+    expired = partial(NoCaller, "TOKEN_EXPIRED", "the token has expired: connect again with a new one")
+    return time_limit(None if seconds_left == float("inf") else max(seconds_left, 0.0), expired)

@@ -17,6 +17,7 @@ from dispatcher.core.errors import MarketUnavailable
 from services.calls import errors
 from services.edge.http.connections import connection_of
 from services.edge.http.requests import IDENTITY, error_of, unpacked
+from services.runtime.tasks import time_limit
 
 # --- Framing
 
@@ -138,17 +139,12 @@ class Shutdown:
         """Cancel the block when the server stops, and raise MarketUnavailable."""
         if self._stopping:
             raise _stopping()
-        try:
-            async with asyncio.timeout(None) as limit:
-                self._limits.add(limit)
-                try:
-                    yield
-                finally:
-                    self._limits.discard(limit)
-        except TimeoutError:
-            if not limit.expired():
-                raise
-            raise _stopping() from None
+        async with time_limit(None, _stopping) as limit:
+            self._limits.add(limit)
+            try:
+                yield
+            finally:
+                self._limits.discard(limit)
 
 
 def _stopping() -> MarketUnavailable:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import math
 import zlib
@@ -20,6 +19,7 @@ from services.calls import errors
 from services.calls.caller import MARKET
 from services.calls.errors import CODE_OF_NUMBER, status_of_failure
 from services.runtime.settings import is_local
+from services.runtime.tasks import time_limit
 
 # --- Bodies
 
@@ -51,16 +51,11 @@ async def body_of(request: web.Request, largest: int, encodings: tuple[str, ...]
         raise _too_large(largest)
     body = bytearray()
     try:
-        async with asyncio.timeout(request.app[LIMIT_S] + largest / SLOWEST_BYTES_PER_S) as limit:
+        async with time_limit(request.app[LIMIT_S] + largest / SLOWEST_BYTES_PER_S, _late):
             while chunk := await request.content.readany():
                 body += chunk
                 if len(body) > largest:
                     raise _too_large(largest)
-    except TimeoutError:
-        if not limit.expired():
-            raise
-        text = "the body did not arrive in time: send the request again"
-        raise HttpRefusal(408, grpc.StatusCode.UNAVAILABLE, "BODY_LATE", text) from None
     except web.RequestPayloadError:
         raise _incomplete("the body is not complete") from None
     return unpacked(bytes(body), largest) if encoding == GZIP else bytes(body)
@@ -93,6 +88,11 @@ def unpacked(data: bytes, largest: int) -> bytes:
 
 def _incomplete(text: str) -> HttpRefusal:
     return HttpRefusal(400, grpc.StatusCode.INVALID_ARGUMENT, "BODY_INCOMPLETE", f"{text}: send the request again")
+
+
+def _late() -> HttpRefusal:
+    text = "the body did not arrive in time: send the request again"
+    return HttpRefusal(408, grpc.StatusCode.UNAVAILABLE, "BODY_LATE", text)
 
 
 def _too_large(largest: int) -> HttpRefusal:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager
+from functools import partial
 
 import grpc
 from google.rpc import error_details_pb2
@@ -12,43 +12,30 @@ from google.rpc import error_details_pb2
 from dispatcher.core.errors import Exhausted
 from services.calls import errors
 from services.edge.limits.bulkheads import RETRY_S
+from services.runtime.tasks import time_limit
 
 # Respond this many wall seconds before the deadline. The margin is at most a tenth of the remaining time.
 MARGIN_S = 1.0
 
 
-@asynccontextmanager
-async def respond_before_deadline(left_s: float | None) -> AsyncIterator[None]:
+def respond_before_deadline(left_s: float | None) -> AbstractAsyncContextManager[asyncio.Timeout]:
     """Cancel the block shortly before the caller's deadline, and raise Exhausted.
 
     ``left_s``: wall seconds until the deadline, None without one. Background work that the block has started, such as
     an erasure, continues, and a repeated request returns its result.
     """
-    try:
-        async with asyncio.timeout(None if left_s is None else time_limit_s(left_s)) as limit:
-            yield
-    except TimeoutError:
-        if not limit.expired():
-            raise
-        text = "the response was not ready before your deadline: send the same request again with a longer deadline"
-        raise Exhausted("TOO_SLOW", text, RETRY_S) from None
+    text = "the response was not ready before your deadline: send the same request again with a longer deadline"
+    return time_limit(None if left_s is None else time_limit_s(left_s), partial(Exhausted, "TOO_SLOW", text, RETRY_S))
 
 
-@asynccontextmanager
-async def until_deadline(left_s: float | None) -> AsyncIterator[None]:
+def until_deadline(left_s: float | None) -> AbstractAsyncContextManager[asyncio.Timeout]:
     """Cancel the block at the caller's deadline, and raise FailedCall. gRPC does this by itself.
 
     ``left_s``: wall seconds until the deadline, None without one.
     """
-    try:
-        async with asyncio.timeout(left_s) as limit:
-            if left_s == 0:
-                raise _passed()
-            yield
-    except TimeoutError:
-        if not limit.expired():
-            raise
-        raise _passed() from None
+    if left_s == 0:
+        raise _passed()
+    return time_limit(left_s, _passed)
 
 
 def time_limit_s(left_s: float) -> float:

@@ -10,12 +10,12 @@ import logging
 
 from dispatcher.core.errors import DispatchError
 from services.runtime.metrics import ServiceMetrics
+from services.runtime.tasks import wait_for
 from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.dispatch.ticks import Ticks
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
-from services.worker.host.tasks import wait_for
 
 log = logging.getLogger(__name__)
 

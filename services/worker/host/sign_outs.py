@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
@@ -13,6 +12,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.people.devices import signed_out
 from services.calls.caller import Caller
+from services.runtime.tasks import time_limit
 
 # The most people whose devices are remembered, and the most devices of each.
 MAX_PEOPLE, MAX_DEVICES = 20_000, 10
@@ -76,12 +76,8 @@ class SignOuts:
 
         self.watch(caller, end)
         try:
-            async with asyncio.timeout(None) as limit:
+            async with time_limit(None, signed_out) as limit:
                 yield
-        except TimeoutError:
-            if not limit.expired():
-                raise
-            raise signed_out() from None
         finally:
             self.unwatch(caller, end)
 

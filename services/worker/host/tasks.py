@@ -87,14 +87,3 @@ class Activity:
     def note_watch(self) -> None:
         """Wake the loop that serves watches of jobs, because a watch has begun."""
         self.watches.set()
-
-
-async def wait_for(event: asyncio.Event, seconds: float | None) -> bool:
-    """Wait until the event is set, at most for some wall seconds. Return whether it is set."""
-    try:
-        async with asyncio.timeout(seconds):
-            await event.wait()
-    except TimeoutError:
-        pass
-    # The event may have been set together with the timeout.
-    return event.is_set()

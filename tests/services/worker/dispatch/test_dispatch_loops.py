@@ -18,10 +18,10 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOnlineRequest
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.runtime.metrics import ServiceMetrics
+from services.runtime.tasks import wait_for
 from services.worker.dispatch import loops
 from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
-from services.worker.host.tasks import wait_for
 from services.worker.market_host import MarketHost
 from services.worker.positions.intake import PendingBatch
 from tests.support.hosting import calls_of, market_host
