@@ -127,8 +127,12 @@ def status_of_unexpected(path: str, error: Exception) -> status_pb2.Status:
 def too_large(size: int, largest: int) -> status_pb2.Status:
     """Return the status of a call whose response is too large to send. Both sizes are bytes."""
     text = f"the response has {size:,} bytes, and at most {largest:,} can be sent: ask for fewer items"
-    info = error_details_pb2.ErrorInfo(reason="ANSWER_TOO_LARGE", domain=DOMAIN)
-    return status(grpc.StatusCode.RESOURCE_EXHAUSTED, text, [info])
+    return with_reason(grpc.StatusCode.RESOURCE_EXHAUSTED, "ANSWER_TOO_LARGE", text)
+
+
+def with_reason(code: grpc.StatusCode, reason: str, message: str) -> status_pb2.Status:
+    """Return a status whose only detail is its reason."""
+    return status(code, message, [error_details_pb2.ErrorInfo(reason=reason, domain=DOMAIN)])
 
 
 def invalid(

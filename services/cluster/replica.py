@@ -12,13 +12,13 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from dispatcher.core.errors import DispatchError, MarketHeld, StaleWriter
+from dispatcher.core.errors import MarketHeld, StaleWriter
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import LogStore
 from gig.v1 import bus_pb2 as pb
 from services.cluster.bus.nats_bus import NatsBus
 from services.cluster.bus.worker_side import MarketOnBus
-from services.runtime.logs import redact_error, redacted_traceback
+from services.runtime.logs import describe_failure, redact_error
 from services.runtime.tasks import end_tasks, wait_for
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, entry_of
@@ -224,12 +224,8 @@ class Replica:
             log.warning("market %r cannot be served yet: %s", self.market_id, redact_error(error))
             await asyncio.sleep(DATABASE_RETRY_S)
             return
-        except DispatchError as error:
-            log.error("market %r cannot be served here: %s", self.market_id, error)
-            await self._pause()
-            return
         except Exception as error:  # the other markets of this worker go on
-            log.error("market %r cannot be served here: %s", self.market_id, redacted_traceback(error))
+            log.error("market %r cannot be served here: %s", self.market_id, describe_failure(error))
             await self._pause()
             return
         self._ended.clear()

@@ -8,6 +8,7 @@ from time import monotonic
 
 import asyncpg
 
+from dispatcher.core.errors import DispatchError
 from dispatcher.log.sql import DATABASE_ERRORS
 
 # Classes of SQLSTATE whose messages concern only the database: connection, resources, operator and system.
@@ -37,6 +38,11 @@ def redact_error(error: BaseException) -> str:
 def redacted_traceback(error: BaseException) -> str:
     """Return the class of an unexpected error and its traceback, without its message."""
     return f"{type(error).__name__}\n{''.join(traceback.format_tb(error.__traceback__))}"
+
+
+def describe_failure(error: BaseException) -> str:
+    """Return the message of an expected error, or the redacted traceback of any other."""
+    return str(error) if isinstance(error, DispatchError) else redacted_traceback(error)
 
 
 class OncePerSecond(logging.Filter):

@@ -20,7 +20,7 @@ import shapely
 from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
-from dispatcher.core.errors import DispatchError, PolicyError
+from dispatcher.core.errors import PolicyError
 from dispatcher.log.store import KnownEnd
 from dispatcher.market import queries
 from dispatcher.measures import Reading
@@ -32,7 +32,7 @@ from services.addresses import index as address_index
 from services.calls.bus import Directory, MarketEntry
 from services.local.roads import open_roads
 from services.routing.router import RouterConfig, Routers
-from services.runtime.logs import redacted_traceback
+from services.runtime.logs import describe_failure, redacted_traceback
 from services.runtime.metrics import ServiceMetrics, measure_loop_lag
 from services.runtime.settings import Settings, SettingsError
 from services.runtime.tasks import TaskTimer
@@ -136,7 +136,7 @@ class Markets:
             raise failures[0]
         for config, result in zip(self._configs, results, strict=True):
             if isinstance(result, BaseException):
-                log.error("market %r is not served, but the others are: %s", config.market_id, _reason(result))
+                log.error("market %r is not served, but the others are: %s", config.market_id, describe_failure(result))
             else:
                 self._serve(result)
 
@@ -242,7 +242,9 @@ class Markets:
             return
         if len(self._runtimes) > 1 or self._may_be_empty:
             del self._runtimes[market_id]
-            log.error("market %r is no longer served here; others are not affected: %s", market_id, _reason(failure))
+            log.error(
+                "market %r is no longer served here; others are not affected: %s", market_id, describe_failure(failure)
+            )
             self.supervision.start(self._abandon(runtime))
         elif not self.supervision.lost.done():
             self.supervision.lost.set_exception(failure)
@@ -258,10 +260,6 @@ class Markets:
         runtime.host.supervision.cancel()
         self._metrics.remove(runtime.host.market_id)
         self._solver.shared = len(self._runtimes) > 1
-
-
-def _reason(failure: BaseException) -> str:
-    return str(failure) if isinstance(failure, DispatchError) else redacted_traceback(failure)
 
 
 # --- Configuration

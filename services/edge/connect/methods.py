@@ -10,7 +10,6 @@ import grpc
 from aiohttp import hdrs, web
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message_factory import GetMessageClass
-from google.rpc import error_details_pb2
 
 from dispatcher.core.errors import NoCaller
 from dispatcher.core.formatting import shortened
@@ -205,9 +204,8 @@ def _largest_body(request: Descriptor) -> int:
 
 
 def _needs_grpc(path: str) -> errors.FailedCall:
-    info = error_details_pb2.ErrorInfo(reason="NEEDS_GRPC", domain=errors.DOMAIN)
     text = f"{path} streams in both directions: call it over gRPC, or use the other methods of its service"
-    return errors.FailedCall(errors.status(grpc.StatusCode.UNIMPLEMENTED, text, [info]))
+    return errors.FailedCall(errors.with_reason(grpc.StatusCode.UNIMPLEMENTED, "NEEDS_GRPC", text))
 
 
 # --- Routes

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 
 import grpc
 from aiohttp import ClientConnectionResetError, hdrs, web
-from google.rpc import error_details_pb2, status_pb2
+from google.rpc import status_pb2
 
 from dispatcher.core.errors import MarketUnavailable
 from services.calls import errors
@@ -64,8 +64,7 @@ def _incomplete(size: int, found: int) -> errors.FailedCall:
 
 
 def _refusal(code: grpc.StatusCode, message: str) -> errors.FailedCall:
-    info = error_details_pb2.ErrorInfo(reason="INVALID_ENVELOPE", domain=errors.DOMAIN)
-    return errors.FailedCall(errors.status(code, message, [info]))
+    return errors.FailedCall(errors.with_reason(code, "INVALID_ENVELOPE", message))
 
 
 # --- Sending

@@ -35,8 +35,7 @@ class HttpRefusal(errors.FailedCall):
     """A request that cannot be read. ``http_code``: overrides the default HTTP code of the gRPC status."""
 
     def __init__(self, http_code: int, code: grpc.StatusCode, reason: str, message: str) -> None:
-        info = error_details_pb2.ErrorInfo(reason=reason, domain=errors.DOMAIN)
-        super().__init__(errors.status(code, message, [info]))
+        super().__init__(errors.with_reason(code, reason, message))
         self.http_code = http_code
 
 

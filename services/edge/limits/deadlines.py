@@ -7,7 +7,6 @@ from contextlib import AbstractAsyncContextManager
 from functools import partial
 
 import grpc
-from google.rpc import error_details_pb2
 
 from dispatcher.core.errors import Exhausted
 from services.calls import errors
@@ -44,6 +43,5 @@ def time_limit_s(left_s: float) -> float:
 
 
 def _passed() -> errors.FailedCall:
-    info = error_details_pb2.ErrorInfo(reason="DEADLINE_PASSED", domain=errors.DOMAIN)
     text = "the deadline has passed: send the same request again with a longer one"
-    return errors.FailedCall(errors.status(grpc.StatusCode.DEADLINE_EXCEEDED, text, [info]))
+    return errors.FailedCall(errors.with_reason(grpc.StatusCode.DEADLINE_EXCEEDED, "DEADLINE_PASSED", text))

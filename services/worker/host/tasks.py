@@ -9,7 +9,7 @@ from typing import Any
 
 from dispatcher.core.errors import DispatchError
 from services.local.postgres import EmbeddedPostgresError
-from services.runtime.logs import redacted_traceback
+from services.runtime.logs import describe_failure
 
 log = logging.getLogger(__name__)
 
@@ -61,8 +61,7 @@ class Supervision:
     def fail(self, failure: BaseException) -> None:
         """Report an error that ends the work. Only the first one counts."""
         if not self.lost.done():
-            reason = failure if isinstance(failure, DispatchError) else redacted_traceback(failure)
-            log.error("the market cannot be served here any longer: %s", reason)
+            log.error("the market cannot be served here any longer: %s", describe_failure(failure))
             self.lost.set_exception(failure)
 
 
