@@ -11,7 +11,6 @@ from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log import lookups, proof_files
-from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.market.job_model.stops import places_of, point_of
@@ -33,7 +32,7 @@ from services.worker.methods.imports import Import
 from services.worker.methods.tracking import secret_of
 from services.worker.methods.writes import command_of
 from services.worker.streams.watches import CourierViews, JobWatches
-from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
+from services.worker.views.page_tokens import page_by_sequence
 
 # --- Availability
 
@@ -168,19 +167,21 @@ class JobService:
 
     async def list_jobs(self, call: Call[job_service_pb.ListJobsRequest]) -> job_service_pb.ListJobsResponse:
         request = call.request
-        before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
-        rows = await lookups.list_jobs(
-            await self._served.current_tables(),
-            self._served.market_id,
-            request.client_id or request.vendor_id,
-            FROM_THE_END if before is None else before,
-            request.states,
-            size + 1,
-            of_vendor=bool(request.vendor_id),
+        pool, person_id = await self._served.current_tables(), request.client_id or request.vendor_id
+        jobs, next_page = await page_by_sequence(
+            lambda before, limit: lookups.list_jobs(
+                pool,
+                self._served.market_id,
+                person_id,
+                before,
+                request.states,
+                limit,
+                of_vendor=bool(request.vendor_id),
+            ),
+            request.page_size,
+            request.page_token,
         )
-        page = rows[:size]
-        next_page = page_token(page[-1][0]) if len(rows) > size else ""
-        response = job_service_pb.ListJobsResponse(jobs=[job for _, job in page], next_page_token=next_page)
+        response = job_service_pb.ListJobsResponse(jobs=jobs, next_page_token=next_page)
         self._courier_views.add_to(response.jobs, with_position=False)
         return response
 

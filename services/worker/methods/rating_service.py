@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain import sentences
 from dispatcher.log import lookups
-from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from dispatcher.market.state.standing import level_of
 from gig.v1 import job_pb2 as job_pb
@@ -16,7 +17,7 @@ from services.calls.call import Call
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
 from services.worker.methods.writes import command_of
-from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
+from services.worker.views.page_tokens import page_by_sequence
 
 
 class RatingService:
@@ -55,17 +56,11 @@ class RatingService:
 
     async def list_ratings(self, call: Call[pb.ListRatingsRequest]) -> pb.ListRatingsResponse:
         request = call.request
-        before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
-        rows = await lookups.ratings_received(
-            await self._served.current_tables(),
-            self._served.market_id,
-            request.person_id,
-            FROM_THE_END if before is None else before,
-            size + 1,
+        read_rows = partial(
+            lookups.ratings_received, await self._served.current_tables(), self._served.market_id, request.person_id
         )
-        page = rows[:size]
-        next_page = page_token(page[-1][0]) if len(rows) > size else ""
-        return pb.ListRatingsResponse(ratings=[_for_rated(rating) for _, rating in page], next_page_token=next_page)
+        ratings, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
+        return pb.ListRatingsResponse(ratings=map(_for_rated, ratings), next_page_token=next_page)
 
     async def get_standing(self, call: Call[pb.GetStandingRequest]) -> pb.GetStandingResponse:
         language = await language_of(call)

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from dispatcher.core.errors import NotFound, NotYours
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros
 from dispatcher.log import lookups
-from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.writes import command_of
-from services.worker.views.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
+from services.worker.views.page_tokens import (
+    Place,
+    page_by_sequence,
+    page_by_time,
+)
 
 
 def blind(review: transparency_pb.Review) -> transparency_pb.Review:
@@ -43,11 +47,9 @@ async def waiting_reviews(served: ServedMarket, request: pb.ListReviewsRequest) 
 
 async def decided_reviews(served: ServedMarket, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
     """Return a page of the reviews that are decided, the newest first."""
-    size, before = request.page_size or DEFAULT_PAGE, decode_page_token(request.page_token)
-    place = FROM_THE_END if before is None else before
-    rows = await lookups.list_reviews(await served.current_tables(), served.market_id, place, size + 1)
-    next_page = page_token(rows[size - 1][0]) if len(rows) > size else ""
-    return pb.ListReviewsResponse(reviews=[review for _, review in rows[:size]], next_page_token=next_page)
+    read_rows = partial(lookups.list_reviews, await served.current_tables(), served.market_id)
+    reviews, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
+    return pb.ListReviewsResponse(reviews=reviews, next_page_token=next_page)
 
 
 async def reviews_with_conflict(served: ServedMarket, reviewer_id: str, review_id: str) -> frozenset[str]:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import base64
 import binascii
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.ids import pack, unpack
 from dispatcher.log import lookups
+from dispatcher.log.store import FROM_THE_END
 
 Item = TypeVar("Item")
 # The place of an item in a list that is sorted by time: microseconds, and the id of the item.
@@ -87,6 +88,18 @@ def page_by_time(
     rest = sorted((item for item in items if place_of(item) > last_seen), key=place_of)
     page = rest[:size]
     return page, _place_token(place_of(page[-1])) if len(rest) > size else ""
+
+
+async def page_by_sequence(
+    read_rows: Callable[[int, int], Awaitable[Sequence[tuple[int, Item]]]], page_size: int, token: str
+) -> tuple[list[Item], str]:
+    """Return a page of a table, newest first, and the token of the next page. Raises InvalidField.
+
+    ``read_rows(before, limit)``: returns the items before a sequence, each with its own sequence.
+    """
+    size, before = page_size or DEFAULT_PAGE, decode_page_token(token)
+    rows = await read_rows(FROM_THE_END if before is None else before, size + 1)
+    return [item for _, item in rows[:size]], page_token(rows[size - 1][0]) if len(rows) > size else ""
 
 
 def _place_token(place: Place) -> str:
