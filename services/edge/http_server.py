@@ -31,7 +31,7 @@ from services.edge.pages.base_map import BaseMaps
 from services.edge.pages.redirects import CALLBACK, START, Redirects
 from services.edge.pages.sign_in import LoginCodes
 from services.edge.serve import CallMetrics
-from services.runtime.metrics import PortTaken, metrics_page
+from services.runtime.metrics import PortTaken, status_routes
 
 # --- Browser apps of other sites (CORS)
 
@@ -129,7 +129,7 @@ class HttpServer:
         self._limits, limits = admission.limits, options.limits
         self._connections = Connections(limits, self._limits.count_refused)
         self._token_required = options.token_required
-        self._router, self._registry, self._base_maps = router, registry, options.base_maps
+        self._router, self._base_maps = router, options.base_maps
         self._shutdown = Shutdown()
         people, staff = (max(int(limits.connections * share), 1) for share in (STREAMS_SHARE, STAFF_STREAMS_SHARE))
         count_refused = self._limits.count_refused
@@ -153,10 +153,8 @@ class HttpServer:
         app[requests.PUBLIC_URL] = options.public_url
         app.add_routes(
             [
-                web.get("/metrics", self._metrics_page),
+                *status_routes(registry, lambda: router.ready),
                 web.get("/sd", self.processes),
-                web.get("/healthz", self._healthz),
-                web.get("/readyz", self._readyz),
                 web.get("/openapi.json", openapi.openapi),
                 web.get("/live/markets", self._markets),
                 web.get("/live/catalogue", _catalogue),
@@ -229,20 +227,9 @@ class HttpServer:
                 raise NotAllowed("NOT_YOUR_MARKET", f"{request.path} covers all markets: use a token for all of them")
         return await handler(request)
 
-    async def _metrics_page(self, request: web.Request) -> web.Response:
-        body, content_type = await metrics_page(self._registry, request.headers.get("Accept", ""))
-        return web.Response(body=body, headers={"Content-Type": content_type})
-
     async def processes(self, request: web.Request) -> web.Response:
         """Serve GET /sd: where Prometheus finds the metrics of all processes."""
         return web.json_response(targets(self._router.processes, request))
-
-    async def _healthz(self, _request: web.Request) -> web.Response:
-        return web.Response(text="alive\n")
-
-    async def _readyz(self, _request: web.Request) -> web.Response:
-        ready = self._router.ready
-        return web.Response(text="ready\n" if ready else "not ready\n", status=200 if ready else 503)
 
     async def _markets(self, request: web.Request) -> web.Response:
         return web.json_response(self._router.market_ids(sign_in.viewer_of(request)))

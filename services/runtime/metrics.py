@@ -133,24 +133,29 @@ class PortTaken(RuntimeError):
     """The server cannot listen on an address, for example because another process uses the port."""
 
 
-@asynccontextmanager
-async def status_page(
-    address: str, registry: CollectorRegistry, ready: Callable[[], bool], more: Iterable[web.RouteDef] = ()
-) -> AsyncIterator[int]:
-    """Serve /metrics, /healthz, /readyz and ``more`` during the block, and return the port. Raises PortTaken."""
+def status_routes(registry: CollectorRegistry, ready: Callable[[], bool]) -> list[web.RouteDef]:
+    """Return the routes /metrics, /healthz and /readyz."""
 
     async def metrics(request: web.Request) -> web.Response:
         body, content_type = await metrics_page(registry, request.headers.get("Accept", ""))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     async def healthz(_request: web.Request) -> web.Response:
-        return web.Response(text="ok\n")
+        return web.Response(text="alive\n")
 
     async def readyz(_request: web.Request) -> web.Response:
         return web.Response(text="ready\n") if ready() else web.Response(text="not ready\n", status=503)
 
+    return [web.get("/metrics", metrics), web.get("/healthz", healthz), web.get("/readyz", readyz)]
+
+
+@asynccontextmanager
+async def status_page(
+    address: str, registry: CollectorRegistry, ready: Callable[[], bool], more: Iterable[web.RouteDef] = ()
+) -> AsyncIterator[int]:
+    """Serve /metrics, /healthz, /readyz and ``more`` during the block, and return the port. Raises PortTaken."""
     app = web.Application()
-    app.add_routes([web.get("/metrics", metrics), web.get("/healthz", healthz), web.get("/readyz", readyz), *more])
+    app.add_routes([*status_routes(registry, ready), *more])
     runner = web.AppRunner(app, access_log=None)
     await runner.setup()
     host, _, port = address.rpartition(":")
