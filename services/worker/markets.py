@@ -140,15 +140,6 @@ class Markets:
             else:
                 self._serve(result)
 
-    async def add(self, config: MarketConfig, *, take_over: bool = False) -> MarketRuntime:
-        """Load one market and serve it.
-
-        ``take_over``: stop another process that serves the market. Otherwise, raise MarketHeld if there is one.
-        """
-        runtime = await self._load(config, take_over=take_over)
-        self._serve(runtime)
-        return runtime
-
     async def stand_by(
         self,
         config: MarketConfig,
@@ -186,14 +177,6 @@ class Markets:
         await self._shared.pool.expire_connections()  # they may be dead
         try:
             await runtime.give_up()
-        finally:
-            self._forget(runtime)
-
-    async def remove(self, market_id: str) -> None:
-        """Finish a market's work in progress, and release the market so that another process can serve it."""
-        runtime = self._runtimes.pop(market_id)
-        try:
-            await runtime.stop()
         finally:
             self._forget(runtime)
 

@@ -24,12 +24,9 @@ class NoOffers:
     ``process``: computes the explanations; several markets can share it. ``table``: that of the market's roads.
     """
 
-    def __init__(self, dsn: str, table: RoadTimes | None, process: WarmProcess | None = None) -> None:
+    def __init__(self, dsn: str, table: RoadTimes | None, process: WarmProcess) -> None:
         self._dsn, self._table = dsn, table
-        self._process = process or WarmProcess()
-
-    def close(self) -> None:
-        self._process.close()
+        self._process = process
 
     async def explain(self, market_id: str, job_id: str, courier_id: str) -> pb.ExplainNoOfferResponse:
         """Return how the courier compared in each round of the job. Raises NotFound."""

@@ -157,23 +157,24 @@ async def test_a_lost_market_leaves_and_the_loss_of_the_last_one_is_reported(ser
         assert isinstance(lost.exception(), StaleWriter)
 
 
+async def leave() -> None:
+    """Nothing passes calls on here."""
+
+
 async def test_markets_join_and_leave_while_others_are_served(serve, pool) -> None:
     first, second = new_ids(2)
     async with serve([first]) as process:
-        await process.served.add(config(second))
+        await process.served.stand_by(config(second))
         await process.place(second, "job")
-        await process.served.remove(second)
+        await process.served.hand_over(second, leave)
         assert second not in process.scrape()
         async with hosted(pool, second) as host:
             assert set(queries.jobs(host.market)) == {"job"}
-        await process.served.add(config(second))
+        await process.served.stand_by(config(second))
         assert process.jobs(second) == {"job"}
 
 
 async def test_a_market_moves_to_the_process_that_stands_by_and_back(serve) -> None:
-    async def leave() -> None:
-        """Nothing passes calls on here."""
-
     moving, first_own, second_own = new_ids(3)
     async with serve([moving, first_own]) as first, serve([second_own]) as second:
         await first.place(moving, "one")
