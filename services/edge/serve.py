@@ -79,7 +79,6 @@ async def _next(responses: AsyncIterator[bytes], caller: Caller) -> bytes | None
     """Return the next response, or None at the end. Raises NoCaller if the caller's token expires first."""
     async with until_token_expires(caller):
         return await anext(responses, None)
-    raise AssertionError("the block returns or raises")
 
 
 class MethodMetrics:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Collection, Iterator
+from collections.abc import AsyncIterator, Collection
 
 from nats.aio.msg import Msg
 from nats.errors import Error as NatsClientError
@@ -44,13 +44,7 @@ def event_subject(market_id: str, kind: str) -> str:
 
 def filter_subjects(markets: Collection[str], kinds: Collection[str]) -> list[str]:
     """Return the subjects of these markets' events of these kinds. An empty collection means all."""
-    return list(_filters(markets, kinds))
-
-
-def _filters(markets: Collection[str], kinds: Collection[str]) -> Iterator[str]:
-    for market_id in markets or (ANY,):
-        for kind in kinds or (ANY,):
-            yield event_subject(market_id, kind)
+    return [event_subject(market_id, kind) for market_id in markets or (ANY,) for kind in kinds or (ANY,)]
 
 
 # --- Creating

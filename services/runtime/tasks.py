@@ -54,6 +54,7 @@ async def run_together(*parts: Coroutine[Any, Any, None]) -> None:
 
 async def wait_for(event: asyncio.Event, seconds: float | None) -> bool:
     """Wait until the event is set, at most for some wall seconds. Return whether it is set."""
+    # Not asyncio.wait_for: in Python 3.11 it can ignore the cancellation of a caller who has given up.
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await event.wait()

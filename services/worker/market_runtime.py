@@ -287,8 +287,7 @@ class MarketRuntime:
     async def give_up(self) -> None:
         """Stop serving at once, because another process may serve the market. Then stop the tasks."""
         self.host.give_up()
-        await self._stop_tasks()
-        await self.host.abandon()
+        await self.abandon()
 
     async def abandon(self) -> None:
         """Stop a market that this process can no longer serve, without a snapshot."""

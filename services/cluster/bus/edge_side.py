@@ -269,7 +269,6 @@ class EdgeSide:
         return outgoing
 
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
-        # Not asyncio.wait_for: in Python 3.11 it can ignore the cancellation of a caller who has given up.
         await wait_for(self._served[market_id], at_most_s)
 
     def remove_silent_workers(self) -> None:

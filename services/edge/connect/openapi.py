@@ -242,7 +242,12 @@ def document() -> bytes:
         "components": {
             "schemas": {"Error": ERROR} | dict(sorted(schemas.by_name.items())),
             "parameters": PARAMETERS,
-            "responses": {"Error": {"description": "The call failed.", "content": _content("json", "Error")}},
+            "responses": {
+                "Error": {
+                    "description": "The call failed.",
+                    "content": {"application/json": {"schema": _reference("Error")}},
+                }
+            },
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}},
         },
     }
@@ -275,10 +280,6 @@ def _sentences(method: MethodDescriptor) -> Iterator[str]:
     yield f"Callers: {', '.join(role for role in ROLES if role in roles)}."
     if method.server_streaming:
         yield ENVELOPE
-
-
-def _content(encoding: str, schema: str) -> dict[str, Any]:
-    return {f"application/{encoding}": {"schema": {"$ref": f"#/components/schemas/{schema}"}}}
 
 
 # --- GET /openapi.json

@@ -34,9 +34,6 @@ class LastRound:
         self.stranded, self.time_us = len(without_courier), now_us
         self.unreachable.after_round(without_courier, now_us)
 
-    def record_stages(self, stages_s: Mapping[str, float]) -> None:
-        self.stages_s = dict(stages_s)
-
 
 @dataclass(frozen=True, slots=True)
 class DispatchParts:

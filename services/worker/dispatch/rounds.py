@@ -119,7 +119,7 @@ class Rounds:
             return assignment
         if assignment.fell_back:
             self.failed += 1
-        self._last_round.record_stages(assignment.stages_s)
+        self._last_round.stages_s = assignment.stages_s
         for stage, seconds in assignment.stages_s.items():
             self._metrics.observe_stage(stage, seconds)
         return assignment

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import AsyncIterator
-from contextlib import aclosing
 
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
@@ -37,10 +36,8 @@ class CourierService:
         self._served = served
         self._connect = connect
 
-    async def watch_offers(self, call: Call[pb.WatchOffersRequest]) -> AsyncIterator[pb.WatchOffersResponse]:
-        async with aclosing(offer_stream(self._connect, call)) as messages:
-            async for message in messages:
-                yield message
+    def watch_offers(self, call: Call[pb.WatchOffersRequest]) -> AsyncIterator[pb.WatchOffersResponse]:
+        return offer_stream(self._connect, call)
 
     async def go_online(self, call: Call[pb.GoOnlineRequest]) -> pb.GoOnlineResponse:
         request = call.request
@@ -74,7 +71,7 @@ class CourierService:
 
     async def request_advice(self, call: Call[pb.RequestAdviceRequest]) -> pb.RequestAdviceResponse:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)
-        self._record_contact(courier_id)
+        served.positions.record_contact(courier_id)
         served.positions.intake.drain()
         moved = served.positions.moved(queries.online_couriers(served.market))
         command = Command(
@@ -95,7 +92,7 @@ class CourierService:
 
     async def add_proof(self, call: Call[pb.AddProofRequest]) -> pb.AddProofResponse:
         served, request = self._served, call.request
-        self._record_contact(request.courier_id)
+        served.positions.record_contact(request.courier_id)
         media_type = media_type_of(request.content)
         if not media_type:
             raise InvalidField("content", "must be a JPEG, PNG or WebP image", "MEDIA_TYPE")
@@ -122,7 +119,7 @@ class CourierService:
 
     async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
         served, courier_id, batch = self._served, call.request.courier_id, call.request.locations
-        self._record_contact(courier_id)
+        served.positions.record_contact(courier_id)
         queries.courier(served.market, courier_id)  # raises NotFound
         if not queries.accepts_positions(served.market, courier_id):
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier_id)
@@ -175,9 +172,5 @@ class CourierService:
             )
 
         if call.caller.role == COURIER:
-            self._record_contact(courier_id)
+            self._served.positions.record_contact(courier_id)
         return await self._served.read(view)
-
-    def _record_contact(self, courier_id: str) -> None:
-        """Record that the courier's app has called, although the call contains no position."""
-        self._served.positions.record_contact(courier_id)

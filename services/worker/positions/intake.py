@@ -9,7 +9,7 @@ from array import array
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any
 
 import numpy as np
 
@@ -18,7 +18,14 @@ from geo.positions.presence import Sightings
 from geo.units import Bools, Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.worker.positions.device_clocks import DeviceClocks
-from services.worker.positions.validation import REASONS, Refused, refused, shape_violation, violations_of
+from services.worker.positions.validation import (
+    REASONS,
+    RefusalNotices,
+    Refused,
+    refused,
+    shape_violation,
+    violations_of,
+)
 
 # --- Trail
 
@@ -78,14 +85,6 @@ Ignore = Callable[[courier_pb.RefusedPositions], None]
 Report = Callable[[Exception], None]
 
 
-class Outcomes(Protocol):
-    """Receives the outcome of each courier's batches. ``reasons``: number of unused positions by reason."""
-
-    def unused(self, number: int, reasons: Mapping[str, int], received_ms: int) -> None: ...
-
-    def used(self, number: int) -> None: ...
-
-
 @dataclass(frozen=True, slots=True)
 class PendingBatch:
     """A location batch that waits for the intake.
@@ -127,7 +126,7 @@ class LocationIntake:
         index: LiveIndex,
         clocks: DeviceClocks,
         report: Report = lambda _error: None,
-        outcomes: Outcomes | None = None,
+        outcomes: RefusalNotices | None = None,
         trail: PositionTrail | None = None,
         wake: Callable[[], None] = lambda: None,
     ) -> None:

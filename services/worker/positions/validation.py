@@ -149,7 +149,7 @@ class _Streak:
 
 
 class RefusalNotices:
-    """Implements services.worker.positions.intake.Outcomes.
+    """Receives the outcome of each courier's batches, and notifies couriers whose positions are not used.
 
     ``notify``: sends a notice to a courier. ``offset_ms``: returns the offset of a device's clock, or None.
     """
