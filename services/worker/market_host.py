@@ -51,7 +51,7 @@ from services.worker.recovery.following import Following, Standby
 from services.worker.recovery.loading import Loaded, Loader
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.reloading import Recovery
-from services.worker.recovery.snapshots import SnapshotSchedule, save_snapshot
+from services.worker.recovery.snapshots import SnapshotSchedule
 from services.worker.streams.messages import RecentMessages
 from services.worker.streams.publication import Publication
 from services.worker.streams.sessions import Sessions
@@ -282,9 +282,7 @@ class MarketHost:
 
     async def save_snapshot(self) -> None:
         """Save a snapshot of the present state. All events must be durable."""
-        measures = None if Loop.MEASURES in self.failures.failed else self.measures
-        await save_snapshot(self.database.store, self.market, measures)
-        self.snapshots.saved(self.market.sequence)
+        await self.loader.save_snapshot(self.market, self.measures)
 
     def continue_with(self, copy: MarketCopy) -> None:
         """Swap the market's state and measures for a copy that has caught up. All events must be durable.

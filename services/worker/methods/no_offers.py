@@ -46,12 +46,9 @@ def explain_no_offer(dsn: str, market_id: str, job_id: str, courier_id: str, tab
 
 
 async def _explain(dsn: str, market_id: str, job_id: str, courier_id: str, table: RoadTimes | None) -> bytes | None:
-    pool = await open_pool(dsn, size=2)
-    try:
+    async with await open_pool(dsn, size=2) as pool:
         explained = await _explain_from_log(LogStore(pool, market_id), job_id, courier_id, table)
         return None if explained is None else explained.SerializeToString()
-    finally:
-        await pool.close()
 
 
 async def _explain_from_log(

@@ -7,6 +7,7 @@ from typing import Any
 
 from google.protobuf.message import Message
 
+from dispatcher.core.messages import copied
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -72,8 +73,7 @@ def own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event | None:
     kind = event.WhichOneof("body")
     if kind not in BODY_FIELDS:
         return None
-    own = events_pb.Event()
-    own.CopyFrom(event)
+    own = copied(event)
     body = getattr(own, kind)
     if not _keep_own(kind, body, courier_id):
         return None

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
 from math import inf
 from time import monotonic
 
 import asyncpg
 
-from dispatcher.core.errors import DispatchError
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import NEWS_BATCH, LogNews, read_news
-from services.runtime.logs import redact_error, redacted_traceback
-from services.runtime.tasks import end_tasks
+from services.runtime.logs import describe_failure, redact_error
+from services.runtime.tasks import end_tasks, wait_for
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
 
@@ -72,8 +70,7 @@ class Standby:
     def _drop(self, error: Exception) -> None:
         self.failure, is_damaged = error, not isinstance(error, DATABASE_ERRORS)
         self.copy, self.retry_at_s = None, monotonic() + (RETRY_S if is_damaged else DATABASE_RETRY_S)
-        text = redacted_traceback(error) if is_damaged else redact_error(error)
-        text = str(error) if isinstance(error, DispatchError) else text
+        text = describe_failure(error) if is_damaged else redact_error(error)
         if text != self._reported:
             log.error("market %s cannot be followed; its log will be loaded again: %s", self.market_id, text)
             self._reported = text
@@ -120,9 +117,7 @@ class Following:
                     await standby.load()
                     if isinstance(standby.failure, DATABASE_ERRORS):
                         await self._pool.expire_connections()  # the others may be dead too
-            with suppress(TimeoutError):
-                async with asyncio.timeout(EVERY_S):
-                    await self._added.wait()
+            await wait_for(self._added, EVERY_S)
 
     async def _follow(self) -> None:
         failed = False

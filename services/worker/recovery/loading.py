@@ -78,7 +78,7 @@ class Loader:
             async for event in store.read(market.sequence):
                 self._add(copy, event)
                 if self.snapshots.is_overdue(event.sequence):
-                    await self._save_snapshot(market, measures)
+                    await self.save_snapshot(market, measures)
         if market.sequence < store.last_sequence:
             raise _missing(store, market)
         backlog = Backlog(min(copy.waiting_after, market.sequence), self._replay)
@@ -175,7 +175,7 @@ class Loader:
         log.warning("the snapshot has no usable measures: computing them from %d events", market.sequence)
         measures = await self._compute_measures(reader, market.sequence)
         if reader is self.database.store:
-            await self._save_snapshot(market, measures)
+            await self.save_snapshot(market, measures)
         return measures
 
     async def _compute_measures(self, reader: LogReader, last: int) -> Measures:
@@ -185,7 +185,7 @@ class Loader:
             apply_to_measures(measures, event, self.failures)
         return measures
 
-    async def _save_snapshot(self, market: Market, measures: Measures) -> None:
+    async def save_snapshot(self, market: Market, measures: Measures) -> None:
         await save_snapshot(self.database.store, market, None if Loop.MEASURES in self.failures.failed else measures)
         self.snapshots.saved(market.sequence)
 

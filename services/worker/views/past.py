@@ -81,8 +81,7 @@ def past_picture(dsn: str, market_id: str, time_s: float) -> Picture | float | N
 
 
 async def _past_picture(dsn: str, market_id: str, time_s: float) -> Picture | float | None:
-    pool = await open_pool(dsn, size=2)
-    try:
+    async with await open_pool(dsn, size=2) as pool:
         store = LogStore(pool, market_id)
         async with store.as_of_now() as reader:
             began, last = await _last_event_at(reader, time_s)
@@ -94,8 +93,6 @@ async def _past_picture(dsn: str, market_id: str, time_s: float) -> Picture | fl
             if progress < 1:
                 return progress
             found = await latest_decisions(reader, last)
-    finally:
-        await pool.close()
     market, measures = past.market, past.measures
     time_us = max(int(time_s * SECOND), measures.records.now_us)
     measures.bring_to(time_us)
@@ -146,7 +143,6 @@ async def _nearest(reader: LogReader, last: int, time_us: int) -> Past:
 async def _continue(reader: LogReader, past: Past, last: int) -> float:
     """Apply the events up to ``last``, for at most READING_S wall seconds. Return the share that is applied."""
     first, until_s = past.market.sequence, monotonic() + READING_S
-    share = 1.0
     if first < last:
         async for event in reader.read(first):
             past.market.apply([event])
@@ -154,9 +150,8 @@ async def _continue(reader: LogReader, past: Past, last: int) -> float:
             if event.sequence == last:
                 break
             if monotonic() > until_s:
-                share = event.sequence / last
-                break
-    return share
+                return event.sequence / last
+    return 1.0
 
 
 async def _last_event_at(reader: LogReader, time_s: float) -> tuple[float, int | None]:
