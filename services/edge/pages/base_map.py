@@ -95,13 +95,12 @@ class TileFile:
     def bounds(self) -> tuple[float, float, float, float]:
         """Return west, south, east and north in degrees."""
         header = self._header
-        west, south, east, north = (
+        return (
             header["min_lon_e7"] / E7,
             header["min_lat_e7"] / E7,
             header["max_lon_e7"] / E7,
             header["max_lat_e7"] / E7,
         )
-        return west, south, east, north
 
     def tile(self, zoom: int, x: int, y: int) -> bytes | None:
         """Return a tile as it is in the file, or None if there is none at this place."""

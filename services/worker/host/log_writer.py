@@ -99,18 +99,13 @@ class LogWriter:
         self.durable_sequence = batch[-1].event.sequence
         self._publish(batch)
         while self._waiting and self._waiting[0][0] <= self.durable_sequence:
-            self._resolve(self._waiting.popleft()[1], None)
+            _, future = self._waiting.popleft()
+            if not future.done():  # otherwise its call was cancelled
+                future.set_result(None)
 
     def _fail(self, failure: MarketUnavailable) -> None:
         self._failed = failure
         while self._waiting:
-            self._resolve(self._waiting.popleft()[1], failure)
-
-    @staticmethod
-    def _resolve(future: asyncio.Future[None], failure: Exception | None) -> None:
-        if future.done():  # its call was cancelled
-            return
-        if failure is None:
-            future.set_result(None)
-        else:
-            future.set_exception(failure)
+            _, future = self._waiting.popleft()
+            if not future.done():
+                future.set_exception(failure)

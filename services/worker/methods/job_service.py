@@ -56,13 +56,10 @@ class AvailabilityByArea:
         # By area and kind of job, since ``_since_us``.
         self._estimates: dict[tuple[int, int], Availability] = {}
 
-    async def estimate(self, request: job_service_pb.GetAvailabilityRequest) -> job_service_pb.GetAvailabilityResponse:
-        """Return the response for a pickup. Raises InvalidField if the market does not serve it."""
-        return await self._served.read(lambda market: self._response(market, request))
-
-    def _response(
+    def response(
         self, market: Market, request: job_service_pb.GetAvailabilityRequest
     ) -> job_service_pb.GetAvailabilityResponse:
+        """Return the response for a pickup. Raises InvalidField if the market does not serve it."""
         now_us = self._served.clock.now()
         surge_percent = market.surge_percent(request.pickup, request.kind, now_us)
         if now_us >= self._since_us + REUSE_US:
@@ -111,7 +108,7 @@ class JobService:
     async def get_availability(
         self, call: Call[job_service_pb.GetAvailabilityRequest]
     ) -> job_service_pb.GetAvailabilityResponse:
-        return await self._availability.estimate(call.request)
+        return await self._served.read(lambda market: self._availability.response(market, call.request))
 
     async def quote_job(self, call: Call[job_service_pb.QuoteJobRequest]) -> job_service_pb.QuoteJobResponse:
         job, market = await self._job_after(call), self._served.market

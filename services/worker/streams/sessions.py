@@ -121,9 +121,6 @@ class Takeovers:
     by_other: Streak = field(default_factory=lambda: Streak(FREE_OTHER))
     by_same: Streak = field(default_factory=lambda: Streak(FREE_SAME))
 
-    def streak(self, *, same_session: bool) -> Streak:
-        return self.by_same if same_session else self.by_other
-
 
 # --- Outgoing messages
 
@@ -242,10 +239,6 @@ class CourierSession:
         """Return the stored messages with a higher number than ``last_received``."""
         return [message for message in self._stored if message.number > last_received]
 
-    def attach(self, stream: AppStream) -> None:
-        """Use this stream for the courier, who must have no other."""
-        self.stream = stream
-
     def detach(self, stream: AppStream) -> bool:
         """Forget the stream if it is still the courier's, and return whether it was."""
         if self.stream is not stream:
@@ -312,14 +305,14 @@ class Sessions:
             stored = () if session_id is None else self._recent.of(courier_id)
             session = CourierSession(courier_id, session_id or secrets.token_hex(8), stored)
             self._by_courier[courier_id] = session
-        session.attach(stream)
+        session.stream = stream
         return session
 
     def _take_over(self, session: CourierSession, stream: AppStream, *, same_session: bool) -> None:
         """End the open stream, because the new one takes over. Raises TakenOver if that happens too often."""
         now_s = self._clock()
         takeovers = self._takeovers.setdefault(session.courier_id, Takeovers())
-        streak = takeovers.streak(same_session=same_session)
+        streak = takeovers.by_same if same_session else takeovers.by_other
         if wait_s := streak.wait_s(now_s):
             self.kept_off += 1
             text = f"another connection of this courier is open: connect again in {wait_s:.0f} s to take over from it"
