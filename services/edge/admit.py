@@ -100,9 +100,10 @@ class AdmissionControl:
     def overloaded(self, method: Method, caller: Caller) -> bool:
         """Charge a call to the capacity of the server; return whether the capacity is used up.
 
-        Callers who exceed their own limit do not use shared capacity.
+        Visitors, and callers who exceed their own limit, do not use shared capacity.
         """
-        return method.uses_capacity and not self.limits.would_refuse(caller) and self.limits.beyond_capacity()
+        is_counted = method.uses_capacity and not caller.is_visitor
+        return is_counted and not self.limits.would_refuse(caller) and self.limits.beyond_capacity()
 
     def admit(
         self, method: Method, caller: Caller, origin: Origin, data: bytes, seconds_left: float | None, read: Reader

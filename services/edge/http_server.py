@@ -88,9 +88,10 @@ OPEN_BY_SETTING = {
 # The streets need no token under any setting: they hold no personal data, and the holders of tracking links have none.
 STREETS = ("live/map", "live/tiles/")
 
-# The largest share of the connections for streams of calls, and a further share for those of privileged roles. The
-# others stay free for calls and pages.
-STREAMS_SHARE, STAFF_STREAMS_SHARE = 0.5, 0.2
+# The largest shares of the connections for streams: of apps, of privileged roles, and of the pages of all others. The
+# rest stays free for calls.
+STREAM_SHARES = 0.5, 0.2, 0.1
+PAGES_PER_PERSON = 4
 # What the pages say about each measure.
 MEASURE_TEXTS = ("slug", "number", "name", "unit", "text", "formula", "source")
 # The rate limit charges /metrics as this many requests, because it takes that much longer to render.
@@ -131,7 +132,7 @@ class HttpServer:
         self._token_required = options.token_required
         self._router, self._base_maps = router, options.base_maps
         self._shutdown = Shutdown()
-        people, staff = (max(int(limits.connections * share), 1) for share in (STREAMS_SHARE, STAFF_STREAMS_SHARE))
+        people, staff, pages = (max(int(limits.connections * share), 1) for share in STREAM_SHARES)
         count_refused = self._limits.count_refused
         backend = Backend(
             worker=traced(router, "edge"),
@@ -139,6 +140,7 @@ class HttpServer:
             metrics=call_metrics,
             streams=StreamLimits(
                 visitors=OpenStreams(options.visitors, options.visitors_per_address, count_refused),
+                pages=OpenStreams(pages, PAGES_PER_PERSON, count_refused),
                 people=OpenStreams(people, people, count_refused),
                 staff=OpenStreams(staff, staff, count_refused),
             ),

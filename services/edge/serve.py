@@ -17,6 +17,7 @@ from services.calls.methods import SEARCH, Method
 from services.calls.worker import MarketCalls
 from services.edge.admit import AdmissionControl, Origin, Reader, read_binary
 from services.edge.auth.tokens import until_token_expires
+from services.edge.limits.bulkheads import VISITORS
 from services.edge.limits.deadlines import respond_before_deadline
 from services.edge.limits.limits import SlowRefusals
 
@@ -40,6 +41,8 @@ class ContractMethod:
         method = self._method
         call = self._admission.admit(method, caller, origin, data, seconds_left, read)
         bulkhead = method.bulkhead_of(caller.role) or (SEARCH.bulkhead if call.has_addresses else None)
+        if caller.is_visitor:
+            bulkhead = VISITORS
         if bulkhead is None:
             with self._limits.in_flight(method) as call.slot:
                 response = await self._worker.respond(call)

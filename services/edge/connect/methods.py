@@ -62,16 +62,22 @@ COMPRESSED_FROM = 4096
 
 @dataclass(frozen=True, slots=True)
 class StreamLimits:
-    """The limits of streams over HTTP, each of which keeps a connection. No group of callers can lock out another."""
+    """The limits of streams over HTTP, each of which keeps a connection. No group can lock out another.
+
+    ``pages``: the open pages of clients and couriers, which must not take the streams that bring offers.
+    """
 
     visitors: OpenStreams
+    pages: OpenStreams
     people: OpenStreams
     staff: OpenStreams
 
-    def of(self, caller: Caller) -> OpenStreams:
+    def of(self, caller: Caller, path: str) -> OpenStreams:
         if caller.is_visitor:
             return self.visitors
-        return self.staff if caller.role in PRIVILEGED else self.people
+        if caller.role in PRIVILEGED:
+            return self.staff
+        return self.pages if path.startswith("PageService/") else self.people
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +172,7 @@ class ConnectMethod:
         if self._is_bidirectional:
             raise _needs_grpc(self._method.path)
         caller = self._caller_before_reading(request)
-        with self._backend.streams.of(caller).slot(caller.principal):
+        with self._backend.streams.of(caller, self._method.path).slot(caller.principal):
             encoding_of_message = encoding_named(request, CONTENT_ENCODING, ENCODINGS)
             body = await body_of(request, self._largest_body + HEAD.size)
             data = only_message(body, encoding_of_message, self._largest_body)

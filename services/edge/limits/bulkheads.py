@@ -31,6 +31,8 @@ class Width:
     wait_limit_s: float = WAIT_LIMIT_S
 
 
+# The bulkhead of all calls without a token, whatever their method.
+VISITORS = "visitors"
 WIDTHS: Mapping[str, Width] = complete(
     {
         # Each replays a part of the log in a separate process.
@@ -57,6 +59,8 @@ WIDTHS: Mapping[str, Width] = complete(
         "routes": Width(running=4, waiting=256, per_caller=8),
         # Each uses a connection to the database, which the log needs too.
         "reads": Width(running=8, waiting=256, per_caller=32),
+        # Anybody can make these calls, from many addresses.
+        VISITORS: Width(running=2, waiting=64, per_caller=8),
         # Each waits for the index of addresses, or for a geocoder that may be slow.
         "searches": Width(running=64, waiting=256, per_caller=16),
     },
@@ -65,7 +69,8 @@ WIDTHS: Mapping[str, Width] = complete(
         for method in METHOD_TABLE.values()
         for name in (method.serving.bulkhead, method.serving.couriers_bulkhead)
         if name
-    },
+    }
+    | {VISITORS},
     "widths of bulkheads",
 )
 

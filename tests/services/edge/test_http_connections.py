@@ -89,10 +89,10 @@ async def test_the_time_limit_leaves_out_the_servers_own_work_and_begins_again_f
 
 
 def test_each_kind_of_viewer_has_a_separate_limit() -> None:
-    limits = StreamLimits(*(OpenStreams(2, 1, lambda _limit: None) for _group in range(3)))
+    limits = StreamLimits(*(OpenStreams(2, 1, lambda _limit: None) for _group in range(4)))
 
     def slot(caller: Caller) -> AbstractContextManager[None]:
-        return limits.of(caller).slot(caller.principal)
+        return limits.of(caller, "JobService/WatchJob").slot(caller.principal)
 
     with slot(visitor("10.0.0.1")):
         with pytest.raises(Exhausted, match="close one first"), slot(visitor("10.0.0.1")):
@@ -133,3 +133,12 @@ def test_the_limit_of_open_files_is_raised_to_what_the_system_allows() -> None:
         assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] == min(hard, process.ENOUGH)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+
+
+def test_open_pages_leave_couriers_their_streams_of_offers() -> None:
+    limits, bo = StreamLimits(*(OpenStreams(1, 1, lambda _limit: None) for _group in range(4))), Caller("courier", "bo")
+    with limits.of(Caller("client", "ann"), "PageService/WatchActivity").slot("ann"):
+        with pytest.raises(Exhausted), limits.of(bo, "PageService/WatchActivity").slot("bo"):
+            pass
+        with limits.of(bo, "CourierService/WatchOffers").slot("bo"):
+            pass

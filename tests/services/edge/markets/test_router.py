@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -13,7 +14,7 @@ from dispatcher.core.errors import NotServed
 from gig.v1 import job_service_pb2 as job_pb
 from services.calls.bus import MarketEntry, MemoryBus
 from services.calls.call import Call
-from services.calls.caller import ALL_MARKETS, CLIENT, Caller
+from services.calls.caller import ALL_MARKETS, CLIENT, Caller, visitor
 from services.calls.methods import METHOD_TABLE
 from services.edge.admit import AdmissionControl, Origin
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
@@ -62,3 +63,19 @@ async def test_a_limited_number_of_calls_waits_for_a_lost_market(monkeypatch: py
         await router.respond(get("lost"))
     await bus.serve(MarketEntry("lost"), Echo())
     assert await first == b"anna asks for 7"
+
+
+async def test_visitors_use_neither_the_places_nor_the_capacity_of_people_who_are_signed_in(tmp_path: Path) -> None:
+    limits, method = Limits(Quotas(calls_in_flight=1, capacity=1), CollectorRegistry()), "PageService/GetMapZones"
+    development_issuer(tmp_path)
+    admission = AdmissionControl(Tokens(KeyFile(tmp_path / JWKS_FILE), AUDIENCE, ""), limits)
+
+    async def respond(_call: Call[Any]) -> bytes:
+        with limits.in_flight(METHOD_TABLE["JobService/PlaceJob"]):
+            return b"a place is free"
+
+    served = ContractMethod(METHOD_TABLE[method], SimpleNamespace(respond=respond), admission)
+    for address in ("10.0.0.1", "10.0.0.2", "10.0.0.3"):
+        assert not admission.overloaded(METHOD_TABLE[method], visitor(address))
+        assert await served.respond(visitor(address), Origin(), b"", None) == b"a place is free"
+    assert not admission.overloaded(METHOD_TABLE["JobService/PlaceJob"], ANNA)
