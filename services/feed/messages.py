@@ -24,6 +24,7 @@ from dispatcher.core.events import EVENT_KINDS, Subject, jobs_of, subject_id_of
 from dispatcher.core.ids import SECRET_BYTES, SEPARATOR, keyed_hash
 from dispatcher.core.messages import contained
 from dispatcher.explain.privacy import BLOCK_DIGITS
+from dispatcher.languages.reasons import with_sentences
 from dispatcher.log.event_texts import content_of
 from dispatcher.log.privacy.old_positions import coarse, rewrite_places
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
@@ -129,7 +130,7 @@ def subjects_of(subject: str, headers: Mapping[str, str], body: bytes) -> tuple[
 
 def _encode(market_id: str, event: events_pb.Event, form: Format) -> bytes:
     if form == "protobuf":
-        return event.SerializeToString()
+        return with_sentences(event).SerializeToString()
     # "type", "timestamp" and "data" are the names that the Standard Webhooks specification recommends.
     data: dict[str, Any] = {
         "type": event.WhichOneof("body"),

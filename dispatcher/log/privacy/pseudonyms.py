@@ -11,9 +11,11 @@ from typing import TypeVar
 
 from google.protobuf.message import Message
 
+from dispatcher.core import reasons
 from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import parts
 from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE
+from dispatcher.languages.reasons import write_sentence
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -55,6 +57,8 @@ class Pseudonyms:
         elif isinstance(record, types_pb.Postings):
             for transfer in record.transfers:
                 transfer.rule = transfer.rule and REMOVED  # the reference of a payment, which an operator wrote
+        elif reasons.TEXT_FIELDS.get(record.DESCRIPTOR.name) in TEXT_FIELDS:
+            write_sentence(record)  # a reason can quote a person, so it is removed as its sentence is
         for part in parts(record):
             self.rewrite(part)
         for field, value in record.ListFields():

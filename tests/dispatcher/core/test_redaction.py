@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import pytest
+from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import Descriptor
+from google.protobuf.message_factory import GetMessageClass
 
+from dispatcher.core import reasons
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_NO_ONE, NAMES_PEOPLE
+from dispatcher.languages.reasons import with_sentences
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
@@ -17,6 +22,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.operations_service_pb2 import SettleAccountRequest
@@ -159,3 +165,12 @@ def test_every_text_field_of_log_and_snapshot_is_classified() -> None:
     found |= strings(snapshot_pb.MarketSnapshot.DESCRIPTOR, seen, set())
     assert found == NAMES_PEOPLE | HOLDS_WORDS | NAMES_NO_ONE
     assert len(found) == len(NAMES_PEOPLE) + len(HOLDS_WORDS) + len(NAMES_NO_ONE)
+
+
+@pytest.mark.parametrize("name", sorted(reasons.TEXT_FIELDS))
+def test_pseudonymisation_leaves_no_more_of_a_reason_than_of_its_sentence(name: str) -> None:
+    kind = GetMessageClass(descriptor_pool.Default().FindMessageTypeByName(f"gig.v1.{name}"))
+    why = reasons.reason(types_pb2.REASON_CODE_SAFETY_TAG, reasons.Value(name="harassment"))
+    coded = kind(why=[why] if kind.DESCRIPTOR.fields_by_name["why"].is_repeated else why)
+    pseudonyms, worded = Pseudonyms(bytes(16)), with_sentences(coded)
+    assert with_sentences(pseudonyms.rewrite(coded)) == pseudonyms.rewrite(worded)

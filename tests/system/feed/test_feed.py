@@ -10,6 +10,7 @@ from nats.aio.client import Client
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.redaction import people_in
+from dispatcher.languages.reasons import with_sentences
 from dispatcher.log.store import LogStore
 from gig.v1 import events_pb2 as events_pb
 from services.feed import streams
@@ -99,6 +100,7 @@ async def test_the_stream_names_nobody(pool: asyncpg.Pool, client: Client, busy_
         assert not people & set(people_in(found))
         assert len({*people_in(event)}) == len({*people_in(found)})  # one pseudonym for each person
         assert not any(f'"{name}"'.encode() in message.data for name in people)
+        assert found == with_sentences(found), "reasons are sentences"
 
 
 async def test_the_policy_sets_how_exact_positions_are(pool: asyncpg.Pool, client: Client, busy_log: Log) -> None:
