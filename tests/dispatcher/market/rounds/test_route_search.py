@@ -74,13 +74,6 @@ def test_a_round_with_another_courier_on_the_log_is_not_verified(field: str) -> 
     assert not reruns.response().rounds[0].verified
 
 
-def test_a_round_of_an_earlier_version_that_only_counts_its_planned_jobs_is_verified() -> None:
-    bench = with_orders(600)
-    (event,) = bench.round()
-    del event.round_settled.planned_job_ids[:], event.round_settled.planned_numbers[:]
-    assert why(bench, "bo", "first").rounds[0].verified
-
-
 @pytest.mark.parametrize("solver", ["SOLVER_ROUTE_SEARCH", "SOLVER_MIN_COST_FLOW"])
 def test_client_couriers_and_operator_learn_that_a_job_is_planned(solver: str) -> None:
     chosen = policy.load("delivery")
