@@ -25,7 +25,8 @@ CALL_LIMIT_S = 10.0
 Operator = Annotated[
     str,
     typer.Option(
-        help="Your id, which the log records. Most changes need it, or --token.", show_default="your login name"
+        help="Your id, which the log records. Most changes need it, or --token.",
+        show_default="to read, your login name",
     ),
 ]
 Target = Annotated[

@@ -29,7 +29,7 @@ ALLOWED = {
     ("dispatcher/explain/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
     ("dispatcher/explain/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",
     (
-        "dispatcher/market/operations/corrections.py",
+        "dispatcher/market/operations/stop_corrections.py",
         "'; '.join((f'job {job_id} by {duration_text(late_us)}' for job_id, late_us in late.items()))",
     ): "part of a sentence",
     ("dispatcher/log/audit.py", "', '.join((*about.job_ids, *people))"): "a text for people to read",

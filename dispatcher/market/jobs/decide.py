@@ -41,7 +41,7 @@ from dispatcher.market.travel.trips import check_length, check_price, fill_trip,
 from dispatcher.money import cancellation, ledger
 from dispatcher.money.floors import less_earned
 from dispatcher.money.prices import price_job, served_fare, waiting
-from dispatcher.money.pricing import PricingProblem, reprice
+from dispatcher.money.pricing_plugins import PricingProblem, reprice
 from geo.positions.cells import cell_at
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

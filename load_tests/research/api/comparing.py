@@ -14,7 +14,7 @@ from typing import Any
 
 from dispatcher.core.plugins import KINDS, Plugins
 from dispatcher.market.rounds.repositioning import AdviceProblem
-from dispatcher.money.pricing import PricingProblem
+from dispatcher.money.pricing_plugins import PricingProblem
 from gig.v1.policy_pb2 import Policy
 from load_tests.research.api.inputs import load_policy, read_trace
 from load_tests.research.api.results import Folder, Results

@@ -43,8 +43,9 @@ def call(
 ) -> None:
     """Call a method, and print its response as JSON. A stream prints a line for each message.
 
-    The command fills in request_id and your own id, if the request lacks them. Amounts are in minor units, such as
-    cents. For the next page of a list, send its next_page_token as page_token. For example:
+    The command fills in your own id, and a new request_id. To repeat a change safely, give it a request_id yourself.
+    Amounts are in minor units, such as cents. For the next page of a list, send its next_page_token as page_token.
+    For example:
 
     gig call OperationsService/GetClientLimits '{"client_id": "bakery"}'
     """

@@ -9,6 +9,8 @@ from typing import Any
 
 import grpc
 import pytest
+from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher import policy
@@ -40,6 +42,14 @@ from tests.support.stream import CourierClient, go_online, place_request
 DENIED = {grpc.StatusCode.PERMISSION_DENIED}
 UNAUTHENTICATED = {grpc.StatusCode.UNAUTHENTICATED}
 PERIOD = {"person_id": "x", "account": "ACCOUNT_CLIENT", "last_sequence": 1}
+# For a required field, by its type. Numbers and enums get 1.
+SOME_VALUE = {
+    FieldDescriptor.TYPE_STRING: "x",
+    "Duration": "60s",
+    "Timestamp": "2100-01-01T00:00:00Z",
+    "Position": {"latitude": 1.0, "longitude": 1.0},
+    "Place": {"position": {"latitude": 1.0, "longitude": 1.0}},
+}
 REPEATED = {"spec": spec(), "recurrence": {"rule": "FREQ=DAILY", "time_zone": "UTC"}}
 
 
@@ -190,8 +200,9 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
     fields |= dict.fromkeys(METHOD_TABLE[path].access.subjects - {"vendor_id"}, person)
     for name in fields.keys() & set(message.DESCRIPTOR.fields_by_name):
         setattr(message, name, fields[name])
-    for name, _ in violations_of(message):  # a required text
-        setattr(message, name, "x")
+    for name, _ in violations_of(message):
+        field = message.DESCRIPTOR.fields_by_name[name]
+        ParseDict({name: SOME_VALUE.get(field.message_type.name if field.message_type else field.type, 1)}, message)
     return message
 
 

@@ -20,7 +20,7 @@ from dispatcher.market.rounds.repositioning import AdviceProblem, towards_surge
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import PLUGIN, Served, served_fare, surge_of
-from dispatcher.money.pricing import PricingProblem, tariff_prices
+from dispatcher.money.pricing_plugins import PricingProblem, tariff_prices
 from dispatcher.money.tariffs import MOST
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
