@@ -77,7 +77,7 @@ class Narrator:
 
     def job(self, job_id: str) -> str:
         """Name a job by its number, "#42", or by its id if the number is unknown."""
-        job = queries.find_job(self._market, job_id) or self._past_job
+        job = queries.jobs(self._market).get(job_id) or self._past_job
         return f"#{job.number}" if job and job.job_id == job_id and job.number else job_id
 
     def jobs(self, ids: Iterable[str]) -> str:

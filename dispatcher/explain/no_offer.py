@@ -98,7 +98,7 @@ class Reruns:
         return "you were compared" if one.terms else "you were not available"
 
     def _is_waiting(self, market: Market) -> bool:
-        job = queries.find_job(market, self.job_id)
+        job = queries.jobs(market).get(self.job_id)
         return job is not None and job.state in lifecycle.WAITING
 
     def _rerun(self, market: Market, event: events_pb.Event) -> pb.NoOffer:
@@ -161,24 +161,24 @@ def _recomputed(opened: Round, body: events_pb.RoundSettled) -> tuple[Candidates
 
 
 def _has_offer(market: Market, job_id: str, courier_id: str) -> bool:
-    courier = queries.find_courier(market, courier_id)
-    offer = queries.find_offer(market, courier.offer_id) if courier is not None else None
+    courier = queries.couriers(market).get(courier_id)
+    offer = queries.offers(market).get(courier.offer_id) if courier is not None else None
     return offer is not None and any(offered.job_id == job_id for offered in offer.jobs)
 
 
 def _courier_index(market: Market, opened: Round, courier_id: str) -> int | None:
-    number = queries.find_courier_number(market, courier_id)
+    number = queries.numbers_by_id(market).get(courier_id)
     found = np.flatnonzero(opened.numbers == number) if number is not None else np.zeros(0, np.int64)
     return int(found[0]) if found.size else None
 
 
 def _why_unavailable(market: Market, courier_id: str, body: events_pb.RoundSettled) -> str:
-    if queries.find_courier_number(market, courier_id) in body.set_aside_numbers:
+    if queries.numbers_by_id(market).get(courier_id) in body.set_aside_numbers:
         return "you were left out of this round because of an error"
-    courier = queries.find_courier(market, courier_id)
+    courier = queries.couriers(market).get(courier_id)
     if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
         return "you were offline"
-    if queries.find_courier_number(market, courier_id) in SetAside.of_round(body).stale:
+    if queries.numbers_by_id(market).get(courier_id) in SetAside.of_round(body).stale:
         return STALE_POSITION
     if courier.offer_id:
         return "you had another open offer"

@@ -32,11 +32,6 @@ def job(market: Market, job_id: str) -> job_pb.Job:
     return market.state.job(job_id)
 
 
-def find_job(market: Market, job_id: str) -> job_pb.Job | None:
-    """Return a job, or None."""
-    return market.state.jobs.get(job_id)
-
-
 def check_open_jobs(market: Market, client_id: str, more: int) -> None:
     """Raise ClientLimitReached if the client could not place another job after ``more`` new ones."""
     limits.check_open_jobs_after(market.state, client_id, more)
@@ -105,11 +100,6 @@ def candidate(market: Market, job_id: str, courier_id: str, seen: SeenAt | None,
 def offers(market: Market) -> Mapping[str, offer_pb.Offer]:
     """Return all open offers by their ids."""
     return market.state.offers
-
-
-def find_offer(market: Market, offer_id: str) -> offer_pb.Offer | None:
-    """Return an open offer, or None."""
-    return market.state.offers.get(offer_id)
 
 
 def reserved_jobs(market: Market, courier_id: str) -> list[job_pb.Job]:

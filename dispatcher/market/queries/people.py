@@ -72,11 +72,6 @@ def courier(market: Market, courier_id: str) -> courier_pb.Courier:
     return market.state.courier(courier_id)
 
 
-def find_courier(market: Market, courier_id: str) -> courier_pb.Courier | None:
-    """Return a courier, or None."""
-    return market.state.couriers.get(courier_id)
-
-
 def couriers(market: Market) -> Mapping[str, courier_pb.Courier]:
     """Return all couriers by their ids."""
     return market.state.couriers
@@ -90,14 +85,9 @@ def courier_number(market: Market, courier_id: str) -> int:
     return number
 
 
-def find_courier_number(market: Market, courier_id: str) -> int | None:
-    """Return the number of a courier, or None."""
-    return market.state.courier_index.get(courier_id)
-
-
-def numbers_by_id(market: Market) -> dict[str, int]:
-    """Return a copy of the numbers of all couriers, by their ids."""
-    return dict(market.state.courier_index)
+def numbers_by_id(market: Market) -> Mapping[str, int]:
+    """Return the numbers of all couriers, by their ids."""
+    return market.state.courier_index
 
 
 def courier_numbers(market: Market, courier_ids: Collection[str]) -> Ints:
@@ -194,11 +184,6 @@ def score_rules(market: Market) -> ScoreRules:
 def reviews(market: Market) -> Mapping[str, transparency_pb.Review]:
     """Return the reviews that wait for a human, by their ids, in the order in which they were opened."""
     return market.state.reviews
-
-
-def find_review(market: Market, review_id: str) -> transparency_pb.Review | None:
-    """Return a review that waits for a human, or None."""
-    return market.state.reviews.get(review_id)
 
 
 def held_pay(market: Market, courier_id: str, job_id: str = "") -> int:

@@ -57,7 +57,7 @@ def phases_of(market: Market, courier_ids: Sequence[str]) -> tuple[tuple[str, in
     """Return the present phase of each courier, as in ``AppliedEvent.phases``."""
     phases = []
     for courier_id in courier_ids:
-        courier = queries.find_courier(market, courier_id)
+        courier = queries.couriers(market).get(courier_id)
         if courier is not None:
             phases.append((courier_id, PHASE_OF.get(courier.state, -1) + 1))
     return tuple(phases)

@@ -193,7 +193,7 @@ class ServedMarket:
         """
 
         def view(market: Market) -> job_pb.Job | None:
-            if (job := queries.find_job(market, job_id)) is not None:
+            if (job := queries.jobs(market).get(job_id)) is not None:
                 add_to(job := copied(job))
             return job
 

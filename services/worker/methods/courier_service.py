@@ -114,7 +114,7 @@ class CourierService:
             served.database.pool, served.market_id, request.job_id, proof.sha256, request.content, served.clock.now()
         )
         return await served.submit(
-            command, lambda market: pb.AddProofResponse(job=queries.find_job(market, request.job_id))
+            command, lambda market: pb.AddProofResponse(job=queries.jobs(market).get(request.job_id))
         )
 
     async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
@@ -155,11 +155,11 @@ class CourierService:
         def view(market: Market) -> pb.GetCourierResponse:
             admission = queries.find_admission(market, courier_id)
             violations = queries.admission_problems(market, courier_id, self._served.clock.now())
-            if queries.find_courier(market, courier_id) is None and courier_id in queries.new_couriers(market):
+            if queries.couriers(market).get(courier_id) is None and courier_id in queries.new_couriers(market):
                 new = pb.Courier(courier_id=courier_id, state=pb.COURIER_STATE_OFFLINE)
                 return pb.GetCourierResponse(courier=new, admission=admission, admission_faults=violations)
             courier = self._served.positions.courier_view(courier_id)
-            offer = queries.find_offer(market, courier.offer_id)
+            offer = queries.offers(market).get(courier.offer_id)
             return pb.GetCourierResponse(
                 courier=courier,
                 offer=offer_for_courier(offer) if offer is not None else None,

@@ -103,7 +103,7 @@ class Import:
             return
         async with self.placing:
             # Another call may have placed it meanwhile.
-            if (earlier := await self.served.read(lambda now: queries.find_job(now, job_id))) is None:
+            if (earlier := await self.served.read(lambda now: queries.jobs(now).get(job_id))) is None:
                 _show(row, await self.served.submit(command, lambda now: copied(queries.job(now, job_id))))
                 row.status = pb.IMPORT_STATUS_PLACED
                 return
@@ -114,7 +114,7 @@ class Import:
         return identity_of(self.call)._replace(name=(job_id, self.call.request.request_id), digest=0)
 
     async def _job(self, job_id: str) -> job_pb.Job | None:
-        if (job := queries.find_job(self.served.market, job_id)) is not None:
+        if (job := queries.jobs(self.served.market).get(job_id)) is not None:
             return await self.served.read(lambda _market: copied(job))
         return await lookups.get_job(await self.served.current_tables(), self.served.market_id, job_id)
 

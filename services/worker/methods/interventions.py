@@ -121,7 +121,7 @@ def items_of(market: Market, request: pb.InterveneRequest) -> list[str]:
     job_ids = list(request.job_ids) or selected_jobs(market, request.selection)
     if not about_couriers:
         return job_ids
-    jobs = (queries.find_job(market, job_id) for job_id in job_ids)
+    jobs = (queries.jobs(market).get(job_id) for job_id in job_ids)
     courier_ids = list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
     # These couriers still match afterwards, so a second call would pay or notify the first ones again.
     if len(courier_ids) > MAX_ITEMS:
@@ -134,7 +134,7 @@ def _without_courier(market: Market, request: pb.InterveneRequest) -> list[pb.In
     """Return a refusal for each named job without a courier, if the intervention applies to couriers."""
     if request.kind not in _ABOUT_COURIERS:
         return []
-    jobs = {job_id: queries.find_job(market, job_id) for job_id in request.job_ids}
+    jobs = {job_id: queries.jobs(market).get(job_id) for job_id in request.job_ids}
     text = "this job is unknown, has ended long ago, or has no courier: name the courier in courier_ids"
     error = WrongState("NO_COURIER", text)
     return [_refused(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
@@ -149,7 +149,7 @@ async def _act(served: ServedMarket, call: Call[pb.InterveneRequest], item_id: s
     def done(market: Market) -> pb.InterventionResult:
         return pb.InterventionResult(
             id=item_id,
-            job=None if kind in _ABOUT_COURIERS else queries.find_job(market, item_id),
+            job=None if kind in _ABOUT_COURIERS else queries.jobs(market).get(item_id),
             courier=market.courier_view(item_id) if kind == END_SHIFT else None,
             decision_id=market.subject(identity) if kind == ADJUST_PAY else None,
         )

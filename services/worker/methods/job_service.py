@@ -237,7 +237,7 @@ class JobService:
 
         def view(market: Market) -> tuple[str, job_pb.Job | None]:
             job_id = market.subject(command.identity) or ""
-            job = queries.find_job(market, job_id)
+            job = queries.jobs(market).get(job_id)
             return job_id, job and copied(job)
 
         job_id, job = await self._served.submit(command, view)

@@ -77,7 +77,7 @@ async def review_after(
 
     def view(market: Market) -> tuple[str, transparency_pb.Review | None]:
         review_id = market.subject(command.identity) or ""
-        waiting = queries.find_review(market, review_id)
+        waiting = queries.reviews(market).get(review_id)
         return review_id, None if waiting is None else blind(waiting)
 
     review_id, review = await served.submit(command, view)

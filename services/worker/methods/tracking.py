@@ -43,7 +43,7 @@ class Tracker:
         if not hmac.compare_digest(request.secret.encode(), secret.encode()):
             raise _not_found()
         past = await served.past_job(job_id)
-        job = queries.find_job(served.market, job_id) if past is None else past.job
+        job = queries.jobs(served.market).get(job_id) if past is None else past.job
         if job is None or not _is_shown(job, served.clock.now()):
             raise _not_found()
         rating = rating_pb.RateJobRequest(
@@ -56,7 +56,7 @@ class Tracker:
         rate = Command(rating, past=past)
 
         def view(market: Market) -> pb.Tracking:
-            shown = self._view(market, queries.find_job(market, job_id) or job)
+            shown = self._view(market, queries.jobs(market).get(job_id) or job)
             shown.can_rate = _is_accepted(market, rate, served.clock.now())
             return shown
 

@@ -153,7 +153,7 @@ class TransparencyService:
 
     async def explain_wait(self, call: Call[pb.ExplainWaitRequest]) -> pb.ExplainWaitResponse:
         served, job_id, language = self._served, call.request.job_id, await language_of(call)
-        job = queries.find_job(served.market, job_id)
+        job = queries.jobs(served.market).get(job_id)
         if job is not None:
             call.authorize(job.client_id)
         now, online = served.clock.now(), queries.online_couriers(served.market)

@@ -41,7 +41,7 @@ def _series(served: ServedMarket, series_id: str) -> Message:
 
 # By the name of their message.
 RECORDS: Mapping[str, Record] = {
-    "Job": Record("job_id", lambda served, job_id: queries.find_job(served.market, job_id)),
+    "Job": Record("job_id", lambda served, job_id: queries.jobs(served.market).get(job_id)),
     "JobSeries": Record("series_id", _series),
     "Courier": Record("courier_id", lambda served, courier_id: served.positions.courier_view(courier_id)),
     "Admission": Record("courier_id", lambda served, courier_id: queries.find_admission(served.market, courier_id)),

@@ -93,7 +93,7 @@ class Positions:
 
     def record_contact(self, courier_id: str) -> None:
         """Record that the courier's app has sent something other than a position."""
-        number = queries.find_courier_number(self._market(), courier_id)
+        number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is not None:
             self._heard_ms[number] = self._clock.now() // 1000
 
@@ -114,7 +114,7 @@ class Positions:
     def live(self, courier_id: str) -> courier_pb.LivePosition | None:
         """Return the newest position of a courier with its age, or None if the courier is offline."""
         market, now = self._market(), self._clock.now()
-        courier, seen = queries.find_courier(market, courier_id), self.seen(courier_id)
+        courier, seen = queries.couriers(market).get(courier_id), self.seen(courier_id)
         if courier is None or seen is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
             return None
         age_us = max(now - seen.time_us, 0)
@@ -131,7 +131,7 @@ class Positions:
 
         ``first``: whether it is the first reading of a connection. The device may then be a different one.
         """
-        number = queries.find_courier_number(self._market(), courier_id)
+        number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None:
             return False
         update = self.clocks.begin if first else self.clocks.read
@@ -142,7 +142,7 @@ class Positions:
     def clock_offset_us(self, courier_id: str) -> int:
         """Return how far the clock of the courier's device is behind, in microseconds, or 0 if that is not known."""
         self.intake.drain()
-        number = queries.find_courier_number(self._market(), courier_id)
+        number = queries.numbers_by_id(self._market()).get(courier_id)
         return self.clocks.offset_ms(number) * 1000 if number is not None else 0
 
     def courier_view(self, courier_id: str) -> courier_pb.Courier:
@@ -157,7 +157,7 @@ class Positions:
 
     def expect_another_device(self, courier_id: str) -> None:
         """Stop applying the clock offset of the courier's earlier phone, unless new positions match that offset."""
-        number = queries.find_courier_number(self._market(), courier_id)
+        number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is not None:
             self.clocks.expect_another_device(number)
             self._wake()
@@ -182,7 +182,7 @@ class Positions:
 
     def sightings(self, courier_id: str) -> Sightings:
         """Return a courier's positions of the last two hours, including those that wait for the intake."""
-        number = queries.find_courier_number(self._market(), courier_id)
+        number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None:
             return Sightings.none()
         self.intake.drain()
@@ -196,7 +196,7 @@ class Positions:
         ]
 
     def _logged_offset_ms(self, number: int) -> int | None:
-        courier = queries.find_courier(self._market(), self._courier_id(number))
+        courier = queries.couriers(self._market()).get(self._courier_id(number))
         if courier is None or not courier.HasField("clock_offset"):
             return None
         return span(courier.clock_offset) // 1000
@@ -210,7 +210,7 @@ class Positions:
         This includes positions that wait for the intake, because apps send a position right before they report a step.
         """
         self.intake.drain()
-        number = queries.find_courier_number(self._market(), courier_id)
+        number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None or (last_ms := self.index.last_ms(number)) < 0:
             return None
         latitude, longitude = self.index.positions_e7(np.array([number]))

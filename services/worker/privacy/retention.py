@@ -30,7 +30,7 @@ class Retention(PeriodicTask):
     async def work(self) -> None:
         policy = queries.policy(self._served.market)
         if self._served.accepting and policy.HasField("privacy"):
-            await self._retain(policy.privacy, queries.numbers_by_id(self._served.market))
+            await self._retain(policy.privacy, dict(queries.numbers_by_id(self._served.market)))
 
     async def _retain(self, privacy: policy_pb.PrivacyPolicy, numbers: dict[str, int]) -> None:
         market_id, now_us = self._served.market_id, self._served.clock.now()

@@ -94,7 +94,7 @@ class Connection:
             return pb.Welcome(), None
         courier = self._served.positions.courier_view(self._courier_id)
         jobs = [queries.job(market, job_id) for job_id in courier.job_ids]
-        offer, message = queries.find_offer(market, courier.offer_id), None
+        offer, message = queries.offers(market).get(courier.offer_id), None
         if offer is not None:
             # In a wave, the job has changed since this offer was made.
             sequence = offer.sequence or queries.job(market, offer.jobs[0].job_id).sequence

@@ -45,8 +45,8 @@ def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]
     for item in items:
         if item.courier_id:
             yield item.courier_id
-        job = queries.find_job(market, item.job_id or item.subject)
-        review = queries.find_review(market, item.subject)
+        job = queries.jobs(market).get(item.job_id or item.subject)
+        review = queries.reviews(market).get(item.subject)
         if job is not None:
             yield from (job.client_id, job.courier_id)
         elif review is not None:

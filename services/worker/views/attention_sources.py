@@ -253,7 +253,7 @@ def late_jobs(sources: OverviewSources, listed: Collection[str]) -> Iterator[pb.
     late = np.flatnonzero((rows[:, Column.STATE] > 0) & (promises_us < now_us - sources.limits.late_us))
     for row in late[np.argsort(promises_us[late], kind="stable")][:MAX_LATE].tolist():
         job_id, promised_us = sources.live_jobs.ids[row], int(promises_us[row])
-        job = queries.find_job(market, job_id)
+        job = queries.jobs(market).get(job_id)
         if job is None or job_id in listed:
             continue
         who = f"Courier {job.courier_id} has accepted it" if job.state in HELD else "It still waits for a courier"

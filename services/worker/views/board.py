@@ -87,7 +87,7 @@ class Board:
         board.couriers.extend(self._listed(name) for name in queries.courier_ids(market, np.sort(online)[: self._size]))
         named = [job_id for group in board.groups for job_id in group.job_ids]
         named += [job_id for one in board.couriers for job_id in one.courier.job_ids]
-        jobs = {job_id: job for job_id in named if (job := queries.find_job(market, job_id))}
+        jobs = {job_id: job for job_id in named if (job := queries.jobs(market).get(job_id))}
         done = [job for job in done if job.job_id not in jobs]  # an operator can bring an expired job back
         board.groups.add(kind=pb.JOB_GROUP_KIND_DONE, job_ids=[job.job_id for job in done], count=len(done))
         board.jobs.extend(map(_summary, (*jobs.values(), *done)))

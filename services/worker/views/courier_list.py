@@ -78,7 +78,7 @@ async def list_couriers(
     if text:
         found += await lookups.people_with_text(await served.current_tables(), served.market_id, search_condition(text))
         found += [profile.person_id for profile in profiles_with(served.market, text)]
-    chosen = _named(queries.numbers_by_id(served.market), text, found)
+    chosen = _named(dict(queries.numbers_by_id(served.market)), text, found)
     response = pb.ListCouriersResponse()
     if section == ONLINE:
         await _add(served, sessions, response, wanted, ONLINE, _numbers(served, chosen, online=True), place, size)
@@ -127,7 +127,7 @@ async def _add(
     last = (0, -1)  # before the first courier who is offline, in case the page is full already
     for count, row in enumerate(np.lexsort((numbers, key)).tolist(), start=1):
         number = int(numbers[row])
-        courier = queries.find_courier(served.market, queries.courier_id(served.market, number))
+        courier = queries.couriers(served.market).get(queries.courier_id(served.market, number))
         if courier is not None and courier.state in wanted.states:
             if len(response.couriers) == size:
                 response.next_page_token = token_of(section, *last)

@@ -188,7 +188,7 @@ class Day:
 
     def _progress(self) -> None:
         for courier in COURIERS:
-            held = queries.find_courier(self.bench.market, courier)
+            held = queries.couriers(self.bench.market).get(courier)
             for job_id in list(held.job_ids) if held is not None else ():
                 for step, seconds in (("ARRIVED", 400), ("PICKED_UP", 900), ("COMPLETED", 0)):
                     if step == "COMPLETED":

@@ -115,7 +115,7 @@ async def test_no_job_is_placed_twice_days_later_after_a_restart(pool, postgres,
             await market.jobs.CancelJob(pb.CancelJobRequest(request_id=row.job_id, client_id=shop, job_id=row.job_id))
         await market.pass_(3 * 86_400)
         await send(market, "another", as_csv([HEADER, *good]))
-        assert queries.find_job(market.host.served.market, first[0].job_id) is None, "only the tables know the job"
+        assert queries.jobs(market.host.served.market).get(first[0].job_id) is None, "only the tables know the job"
     keys, market_id = tmp_path_factory.mktemp("keys"), market.host.served.market_id
     async with hand_market(pool, postgres, keys, plain, market_id, market.clock) as market:
         again = await send(market, shop, as_xlsx([HEADER, ["", there, SHOP, "123"], *good[::-1]]), "ola")

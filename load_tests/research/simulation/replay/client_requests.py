@@ -120,7 +120,7 @@ class ClientRequests:
             self._simulation.schedule(requests.at_us[self._next], Priority.PLACE, self._place)
         job_id, client_id = requests.ids[row], requests.clients[row]
         command: Command
-        if queries.find_job(self._simulation.market, job_id) is None:
+        if queries.jobs(self._simulation.market).get(job_id) is None:
             command = Command(PlaceJobRequest(client_id=client_id, spec=self._spec(row)), item_id=job_id)
         else:
             command = Command(PlaceJobRequest(quote_id=job_id, client_id=client_id))
@@ -197,7 +197,7 @@ class ClientRequests:
         return spec
 
     def _give_up(self, job_id: str, client_id: str, now: int) -> None:
-        job = queries.find_job(self._simulation.market, job_id)
+        job = queries.jobs(self._simulation.market).get(job_id)
         if job is not None and job.state in WAITING:
             cancel = Command(CancelJobRequest(job_id=job_id, client_id=client_id, reason="waited too long"))
             self._simulation.decide(cancel, now)

@@ -183,7 +183,7 @@ class IdleTime:
         first = bisect_left(requests.at_us, now - span(self._replay.scenario.policy.jobs.max_wait))
         for row in range(first, bisect_left(requests.at_us, courier.shift_end_us)):
             if requests.couriers[row] == courier.courier_id:
-                job = queries.find_job(market, requests.ids[row])
+                job = queries.jobs(market).get(requests.ids[row])
                 if requests.at_us[row] > now or (job is not None and job.state in lifecycle.WAITING):
                     return requests.places[row][:2]
         return courier.at(now)

@@ -106,7 +106,7 @@ class Record:
         self.not_ordered += 1
 
     def _end_job(self, job_id: str, state: str) -> None:
-        job = queries.find_job(self.market, job_id)
+        job = queries.jobs(self.market).get(job_id)
         if job is None or not job.HasField("place_time"):
             return  # A quote that nobody accepted is not a request.
         self.states[state] += 1

@@ -88,7 +88,7 @@ class ChangeRules(Model):
 
     def change(self, job_id: str, wish: Wish, agrees: bool) -> None:
         """Ask for the price of a change, which changes nothing yet."""
-        job = queries.find_job(self.bench.market, job_id)
+        job = queries.jobs(self.bench.market).get(job_id)
         if job is None:
             return
         before = self._all_but(job_id)

@@ -98,7 +98,7 @@ class RushRules(ChangeRules, ReservationRules):
     def _courier_loses_signal(self, chance: Random) -> None:
         """Take a silent courier offline. They report their pickups afterwards."""
         name = chance.choice(NAMES)
-        known = queries.find_courier(self.bench.market, name)
+        known = queries.couriers(self.bench.market).get(name)
         job_ids = [] if known is None else known.job_ids[:]
         self._try(Command(commands.EndSilentShift(courier_id=name)))
         if chance.random() < 0.5:
@@ -147,7 +147,7 @@ class RushRules(ChangeRules, ReservationRules):
 
     def _courier_reports(self, chance: Random, name: str = "") -> None:
         """Report the next stop of a job, which need not be the next of the plan."""
-        courier = queries.find_courier(self.bench.market, name or chance.choice(NAMES))
+        courier = queries.couriers(self.bench.market).get(name or chance.choice(NAMES))
         if courier is None or not courier.plan:
             return
         job_id = key_of(chance.choice(courier.plan) if chance.random() < 0.7 else courier.plan[0]).job_id

@@ -148,7 +148,7 @@ class MarketModel(RushRules, SeriesRules):
     @rule(courier=COURIERS, step=STEPS, late_s=st.sampled_from([None, None, -100, 0, 7, 300, 5000, 90_000]))
     def progress(self, courier, step, late_s):
         """``late_s``: how long ago the step happened by the device's clock, or None if the report does not say."""
-        held = queries.find_courier(self.bench.market, courier)
+        held = queries.couriers(self.bench.market).get(courier)
         if held is not None and held.plan:
             first = held.plan[0]
             progress = courier_pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.number)
@@ -160,7 +160,7 @@ class MarketModel(RushRules, SeriesRules):
     @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, commands.RecordRegainedContact]))
     def contact(self, courier, what):
         """Lose contact with a phone. Later its jobs end, or contact returns."""
-        known = queries.find_courier(self.bench.market, courier)
+        known = queries.couriers(self.bench.market).get(courier)
         if known is None or not known.HasField("silent_since"):
             self._try(Command(commands.RecordLostContact(courier_id=courier, last_heard_us=self.bench.now)))
         else:
@@ -173,7 +173,7 @@ class MarketModel(RushRules, SeriesRules):
 
     @rule(job=jobs, stars=st.integers(1, 5), by_client=st.booleans(), tags=st.sampled_from([(), ("app",), ("safety",)]))
     def rate(self, job, stars, by_client, tags):
-        kept = queries.find_job(self.bench.market, job)
+        kept = queries.jobs(self.bench.market).get(job)
         rater = "ann" if by_client or kept is None else kept.courier_id
         side = job_pb2.ACTOR_CLIENT if by_client else job_pb2.ACTOR_COURIER
         rating = rating_pb.RateJobRequest(job_id=job, rater=side, rater_id=rater, stars=stars, tags=tags)
@@ -185,7 +185,7 @@ class MarketModel(RushRules, SeriesRules):
 
     @rule(courier=COURIERS, kind=st.sampled_from([1, 2]), amount=st.integers(1, 3000))
     def pay_toll(self, courier, kind, amount):
-        held = queries.find_courier(self.bench.market, courier)
+        held = queries.couriers(self.bench.market).get(courier)
         for job_id in held.job_ids[:1] if held is not None else ():
             self._try(Command(AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=amount)))
 
@@ -238,7 +238,7 @@ class MarketModel(RushRules, SeriesRules):
     @rule(job=jobs, stop=st.sampled_from([1, 2]), place=NEAR, accept_late=st.booleans())
     def operator_changes_stop(self, job, stop, place, accept_late):
         """Correct a place. The fare never rises by it, and the pay never falls."""
-        before = queries.find_job(self.bench.market, job)
+        before = queries.jobs(self.bench.market).get(job)
         amounts = None if before is None else (before.fare.total.minor_units, before.pay.total.minor_units)
         self._try(
             intervention(

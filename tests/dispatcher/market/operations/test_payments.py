@@ -97,7 +97,7 @@ def test_a_job_that_left_the_memory_can_be_refunded(served: Bench) -> None:
     refund(served, past=past)
     event = served.log[-1]
     assert event.job_refunded.job.money.refunded_minor_units == past.job.money.fare_minor_units
-    assert queries.find_job(served.market, "job") is None
+    assert queries.jobs(served.market).get("job") is None
 
 
 def test_a_job_in_progress_is_not_refunded() -> None:

@@ -239,7 +239,7 @@ def test_tips_and_refunds_of_a_cash_job_stay_open_also_when_the_job_has_left_the
     bench.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
     bench.wait(30 * 86_400)
     bench.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
-    assert queries.find_job(bench.market, "job") is None
+    assert queries.jobs(bench.market).get("job") is None
     bench.do(intervention("refund", "job", refund_minor_units=500, past=commands.PastJob(job=job), **OLU))
     assert balances(bench)["ann"] == 500 - 300
 

@@ -84,7 +84,7 @@ def test_simulated_cyclists_need_the_times_of_their_own_profile(tmp_path) -> Non
     market = Market.new(Roads(roads))
     TraceReplay(market, scenario, lambda _events: None).run()
     jobs = [
-        job for name in scenario.day.requests.ids if (job := queries.find_job(market, name)) and job.pickup_time.seconds
+        job for name in scenario.day.requests.ids if (job := queries.jobs(market).get(name)) and job.pickup_time.seconds
     ]
     assert len(jobs) > 5
     for job in jobs:

@@ -130,7 +130,7 @@ async def test_a_link_rates_once_also_after_the_job_has_left_the_memory_and_ends
     await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED)
     delivery.wait(KEPT_US - 600 * SECOND)
     await delivery.place("other")
-    assert queries.find_job(delivery.host.market, "job") is None
+    assert queries.jobs(delivery.host.market).get("job") is None
     assert [(await delivery.track(stars=stars)).can_rate for stars in (0, 4, 0)] == [True, False, False]
     with pytest.raises(WrongState, match="already rated"):
         await delivery.track(stars=5)
