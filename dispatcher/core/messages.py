@@ -86,19 +86,14 @@ def fields_below(*messages: Descriptor) -> Iterator[FieldDescriptor]:
 Value = TypeVar("Value", bound=int)
 
 
-def value_names(enum: Any) -> Mapping[int, str]:
-    """Return the short name of each value: for JobState, JOB_STATE_EN_ROUTE is "en_route"."""
-    return _names(enum)
-
-
 def value_name(enum: Any, value: int) -> str:
     """Return the short name of one value. Raises KeyError for a number that the enum does not have."""
-    return _names(enum)[value]
+    return value_names(enum)[value]
 
 
 def name_or_number(enum: Any, value: int) -> str:
     """Return the short name of a value, or the number as text if the enum does not have it."""
-    return _names(enum).get(value, str(value))
+    return value_names(enum).get(value, str(value))
 
 
 def named_value(enum: type[Value], name: str) -> Value:
@@ -109,9 +104,10 @@ def named_value(enum: type[Value], name: str) -> Value:
 
 
 @cache
-def _names(contract: Any) -> Mapping[int, str]:
-    prefix = prefix_of(contract.DESCRIPTOR)
-    return {value: name.removeprefix(prefix).lower() for name, value in contract.items()}
+def value_names(enum: Any) -> Mapping[int, str]:
+    """Return the short name of each value: for JobState, JOB_STATE_EN_ROUTE is "en_route"."""
+    prefix = prefix_of(enum.DESCRIPTOR)
+    return {value: name.removeprefix(prefix).lower() for name, value in enum.items()}
 
 
 def prefix_of(enum: EnumDescriptor) -> str:

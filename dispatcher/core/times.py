@@ -44,11 +44,6 @@ def event_micros(stamp: Timestamp) -> int:
     return seconds * SECOND + nanos // 1000
 
 
-def check_event_time(stamp: Timestamp) -> None:
-    """Raise ValueError for a time before 1970 or after 2199."""
-    event_micros(stamp)
-
-
 def timestamp(value_us: int) -> Timestamp:
     """Return a time as a message, clamped to the range."""
     stamp = Timestamp()

@@ -44,19 +44,16 @@ def decisions_of(event: events_pb.Event) -> list[DecisionKey]:
     return [] if find is None else list(find(getattr(event, body)))
 
 
-def _quote_decisions(body: events_pb.JobQuoted) -> Iterator[DecisionKey]:
-    yield from _price_decisions(body.job.client_id, body.job)
+def _price_decisions(body: events_pb.JobQuoted | events_pb.JobPlaced) -> Iterator[DecisionKey]:
+    job = body.job
+    yield DecisionKey(job.client_id, job.price_decision_id, PRICE, job.job_id)
+    if job.HasField("surge"):
+        yield DecisionKey(job.client_id, _surge_id(job), SURGE, job.job_id)
 
 
 def _placement_decisions(body: events_pb.JobPlaced) -> Iterator[DecisionKey]:
     if not body.job.HasField("quote_expire_time"):  # otherwise the price was decided with the quote
-        yield from _price_decisions(body.job.client_id, body.job)
-
-
-def _price_decisions(person_id: str, job: job_pb.Job) -> Iterator[DecisionKey]:
-    yield DecisionKey(person_id, job.price_decision_id, PRICE, job.job_id)
-    if job.HasField("surge"):
-        yield DecisionKey(person_id, _surge_id(job), SURGE, job.job_id)
+        yield from _price_decisions(body)
 
 
 def _surge_id(priced: job_pb.Job | offer_pb.OfferedJob) -> str:
@@ -146,7 +143,7 @@ def _answered_change_decisions(body: events_pb.ChangeAnswered) -> Iterator[Decis
 
 _FIND: dict[str, Callable[..., Iterator[DecisionKey]]] = complete(
     {
-        "job_quoted": _quote_decisions,
+        "job_quoted": _price_decisions,
         "job_placed": _placement_decisions,
         "offer_made": _offer_decisions,
         "reservation_offered": _offer_decisions,

@@ -18,7 +18,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # the stubs lack it
 
 from dispatcher.core.errors import DamagedLog, remedy_for_damage
-from dispatcher.core.times import check_event_time
+from dispatcher.core.times import event_micros
 from dispatcher.log.conversion import OLDEST_COMMIT, convert, is_too_old
 from gig.v1 import events_pb2 as events_pb
 
@@ -53,7 +53,7 @@ def violation_of(event: events_pb.Event) -> str:
             return REPAIRED
         return NEWER_VERSION if unknown else "has no content"
     try:
-        check_event_time(event.time)
+        event_micros(event.time)
     except ValueError:
         return "has a time before 1970 or after 2199"
     return ""

@@ -50,20 +50,6 @@ def _shape(kind: Any) -> Any:
     return str(kind), [_shape(inner) for inner in get_args(kind)]
 
 
-def _to_json(parts: dict[str, Any]) -> str:
-    form, model = _form(VERSION)
-    return model.model_construct(form=form, **parts).model_dump_json()
-
-
-def _from_json(text: str) -> dict[str, Any]:
-    """Return records and accumulators by name. Raises ValueError if the snapshot has another form."""
-    form, model = _form(VERSION)
-    if not text.startswith(f'{{"form":"{form}",'):
-        raise ValueError("the snapshot of the measures has another form")
-    stored = model.model_validate_json(text)
-    return {name: getattr(stored, name) for name in model.model_fields if name != "form"}
-
-
 # --- The measures of a market
 
 
@@ -139,9 +125,14 @@ class Measures:
 
     def to_json(self) -> str:
         self.records.distances.update()  # forgets the positions of couriers who have gone offline
-        return _to_json(self._parts)
+        form, model = _form(VERSION)
+        return model.model_construct(form=form, **self._parts).model_dump_json()
 
     @classmethod
     def from_json(cls, text: str) -> Measures:
         """Restore a snapshot. Raises ValueError if its records or accumulators have other fields or another version."""
-        return cls(_from_json(text))
+        form, model = _form(VERSION)
+        if not text.startswith(f'{{"form":"{form}",'):
+            raise ValueError("the snapshot of the measures has another form")
+        stored = model.model_validate_json(text)
+        return cls({name: getattr(stored, name) for name in model.model_fields if name != "form"})

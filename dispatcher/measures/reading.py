@@ -63,17 +63,6 @@ class Population:
         return [courier.score for courier, online_h in pairs if online_h and courier.score.ratings > 0]
 
 
-class PopulationStatistics:
-    """The values of all functions marked with ``@population_statistic``, computed once."""
-
-    def __init__(self, population: Population) -> None:
-        self._values = {compute: compute(population) for compute in _STATISTICS}
-
-    def __getitem__(self, compute: Callable[[Population], Value]) -> Value:
-        value: Value = self._values[compute]
-        return value
-
-
 class Reading:
     """The input of measures and metrics at one moment. ``reading[Nudges]`` is the state of an accumulator.
 
@@ -85,7 +74,8 @@ class Reading:
         self.measures = measures
         self.records: Records = measures.records
         self.time = self.records.work.total(self.records.couriers.values())
-        self.statistics = PopulationStatistics(Population(self.records))
+        population = Population(self.records)
+        self.statistics = {compute: compute(population) for compute in _STATISTICS}
 
     def __getitem__(self, accumulator: type[Accumulator]) -> Accumulator:
         return self.measures[accumulator]
@@ -96,6 +86,7 @@ def population_statistic(compute: Callable[[Population], Value]) -> Callable[[Re
     _STATISTICS.append(compute)
 
     def read(reading: Reading) -> Value:
-        return reading.statistics[compute]
+        value: Value = reading.statistics[compute]
+        return value
 
     return read

@@ -151,13 +151,9 @@ async def _erase_batch(pool: asyncpg.Pool, market_id: str, table: RecordTable, e
         if rows:
             columns: list[list[Any]] = [[row[table.key] for row in rows]]
             columns += [[erased.renamed(row[name]) for row in rows] for name in table.columns]
-            columns.append([_redacted_body(table.kind, row["body"], erased) for row in rows])
+            columns.append([redacted(table.kind.FromString(row["body"]), erased).SerializeToString() for row in rows])
             await connection.execute(query(table.rewrite), market_id, *columns)
         return len(rows)
-
-
-def _redacted_body(kind: type[Message], body: bytes, erased: Erased) -> bytes:
-    return bytes(redacted(kind.FromString(body), erased).SerializeToString())
 
 
 async def _erase_reviews(pool: asyncpg.Pool, market_id: str, erased: Erased) -> None:

@@ -19,6 +19,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market.engine.market import Market
+from dispatcher.market.rounds import surge
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.positions import PositionDelta
@@ -190,7 +191,7 @@ class Driver:
         if state.silent:
             return 0
         times = [self._check_us, self._market.next_due()]
-        if state.surge_tick_us is not None and not self._market.surge_is_quiet(now_us):
+        if state.surge_tick_us is not None and not surge.is_quiet(state, now_us):
             times.append(state.surge.time_us + state.surge_tick_us)
         return min(time for time in times if time is not None)
 

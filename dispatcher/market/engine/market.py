@@ -258,10 +258,6 @@ class Market:
         """Return whether the policy has surge and its next tick is due."""
         return surge.is_due(self.state, now_us)
 
-    def surge_is_quiet(self, now_us: int) -> bool:
-        """Return whether surge ticks have no effect before the next event. The policy must have surge."""
-        return surge.is_quiet(self.state, now_us)
-
     def tick_surge(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> list[Event]:
         """Return the events of a surge tick: nudges by the current multipliers, and new multipliers."""
         drafts = Drafts(self.state, now_us)

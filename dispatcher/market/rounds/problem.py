@@ -168,7 +168,9 @@ def _rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
         "max_reach_s": span(matching.max_reach) / SECOND,
         "widest_reach_s": WIDEST_REACH * span(matching.max_reach) / SECOND,
         "sharing": _sharing(matching.sharing),
-        "commitment": _commitment(matching),
+        "commitment": Commitment(
+            wait_while_safe=matching.commitment.wait_while_safe, next_round_s=span(matching.batch_window) / SECOND
+        ),
         "keep_promises": matching.promise.keep,
         # The rest of the limit is a margin for busy machines and for the transfer between processes.
         "budget_s": 0.75 * span(matching.solve_limit) / SECOND,
@@ -185,13 +187,6 @@ def _sharing(policy: policy_pb.SharingPolicy) -> Sharing:
         insertion=_INSERTIONS[policy.insertion],
         frozen_stops=policy.frozen_stops,
         lookahead_loads=max(policy.lookahead_loads, 1),
-    )
-
-
-def _commitment(policy: policy_pb.MatchingPolicy) -> Commitment:
-    return Commitment(
-        wait_while_safe=policy.commitment.wait_while_safe,
-        next_round_s=span(policy.batch_window) / SECOND,
     )
 
 
