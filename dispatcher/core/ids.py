@@ -106,11 +106,6 @@ Decided = rating_pb.StandingChange | events_pb.RatingRevised | transparency_pb.R
 SEPARATOR = ", "
 
 
-def deciders(record: Decided) -> list[str]:
-    """Return the ids of the humans who made a decision; none if a rule or the solver did."""
-    return list(record.decided_by_ids)
-
-
 def set_deciders(record: Decided, names: Iterable[str]) -> None:
     """Record the humans who made a decision, each once."""
     record.decided_by_ids[:] = dict.fromkeys(names)

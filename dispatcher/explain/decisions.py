@@ -7,7 +7,7 @@ from typing import Any
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.events import Use, bodies_for
-from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.ids import set_deciders
 from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain import sentences
@@ -228,7 +228,7 @@ def _explain_revised_rating(
     decision: pb.Decision, key: DecisionKey, body: events_pb.RatingRevised, language: Language
 ) -> None:
     decision.decider = pb.DECIDER_HUMAN
-    set_deciders(decision, deciders(body))
+    set_deciders(decision, body.decided_by_ids)
     decision.rating.CopyFrom(body.rating)
     decision.policy_version = body.rating.policy_version
     decision.rule = f"review {body.review_id}"
@@ -248,7 +248,7 @@ def _explain_standing(
     decision.rule = change.rule or (f"review {change.review_id}" if change.review_id else "")
     if change.decided_by:
         decision.decider = pb.DECIDER_HUMAN
-        set_deciders(decision, deciders(change))
+        set_deciders(decision, change.decided_by_ids)
     if change.rule:
         _add_input(decision, "value", change.value, "")
         _add_input(decision, "threshold", change.threshold, "")

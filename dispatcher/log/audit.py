@@ -8,7 +8,6 @@ from typing import Any
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import Use, bodies_for, people_of_access
-from dispatcher.core.ids import deciders
 from dispatcher.core.messages import name_or_number
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -67,7 +66,7 @@ def _pair_blocked(_event: events_pb.Event, body: events_pb.PairBlocked) -> Itera
 def _review_opened(_event: events_pb.Event, body: events_pb.ReviewOpened) -> Iterator[Act]:
     """Yield an action if an operator requested the review, not if a rule or a contest did."""
     if body.review.kind == transparency_pb.REVIEW_KIND_STANDING:
-        for opener in deciders(body.review)[:1]:
+        for opener in body.review.decided_by_ids[:1]:
             yield Act(opener, OPERATOR, "requested a review", body.review.subject_id)
 
 
@@ -84,7 +83,7 @@ def _standing_changed(_event: events_pb.Event, body: events_pb.StandingChanged) 
     if body.change.decided_by:
         level = name_or_number(policy_pb.StandingLevel, body.change.after)
         role = OPERATOR if body.change.after == policy_pb.STANDING_LEVEL_UNDER_REVIEW else REVIEWER
-        for person_id in deciders(body.change):
+        for person_id in body.change.decided_by_ids:
             yield Act(person_id, role, f"changed a standing to {level}", body.change.person_id)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.core.ids import deciders
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import joined, why_excluded
 from dispatcher.explain.timeline.jobs import because, payments, top_up
@@ -37,7 +36,7 @@ def rating_revised(body: pb.RatingRevised, words: Narrator) -> str:
     message = N_("A rating counts, as decided by {people}.")
     if body.rating.cause:
         message = N_("A rating does not count, as decided by {people}.")
-    return joined(words.gettext(message, people=words.persons(deciders(body))), because(body.reason, words))
+    return joined(words.gettext(message, people=words.persons(body.decided_by_ids)), because(body.reason, words))
 
 
 def review_opened(body: pb.ReviewOpened, words: Narrator) -> str:
@@ -67,7 +66,7 @@ def standing_changed(body: pb.StandingChanged, words: Narrator) -> str:
     sentence = words.gettext(message, person=change.person_id, before=before, after=after)
     if change.rule:
         return joined(sentence, because(f"{rule_sentence(change, words.language)}.", words))
-    decided = words.gettext("Decided by {people}.", people=words.persons(deciders(change)))
+    decided = words.gettext("Decided by {people}.", people=words.persons(change.decided_by_ids))
     return joined(sentence, decided, because(sentence_of(change, words.language), words))
 
 

@@ -6,7 +6,6 @@ from dateutil.relativedelta import relativedelta
 
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
-from dispatcher.core.ids import deciders
 from dispatcher.core.times import set_time
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.shared.client_limits import has_lowered_limit
@@ -129,6 +128,6 @@ def check_not_reviewed(state: MarketState, person: str) -> None:
         if review.subject_id == person and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
             text = "a review of this account is open: wait for its answer"
             raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)
-        if person in deciders(review) or any(opinion.reviewer_id == person for opinion in review.opinions):
+        if person in review.decided_by_ids or any(opinion.reviewer_id == person for opinion in review.opinions):
             text = f"review {review.review_id!r} of your decision is open: wait for its answer"
             raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)

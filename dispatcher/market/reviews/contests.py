@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
-from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.ids import set_deciders
 from dispatcher.core.redaction import people_in
 from dispatcher.core.times import micros
 from dispatcher.market.reviews.standing import change_standing_by_human
@@ -59,7 +59,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
         job_id=decision.job_id,
         statement=request.statement,
     )
-    set_deciders(review, deciders(decision))
+    set_deciders(review, decision.decided_by_ids)
     if (refusal := request.upheld) is not None:
         review.held_pay.extend(refusal.held_pay)
         review.held_charges.extend(refusal.held_charges)
@@ -115,7 +115,7 @@ def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Co
         policy_version=state.policy.version,
     )
     set_deciders(change, [request.operator_id])
-    before = deciders(account.change) if account.is_restricted and account.change is not None else []
+    before = list(account.change.decided_by_ids) if account.is_restricted and account.change is not None else []
     # A restricted or ended account stays so while the review is open.
     decision_id = (
         account.decision_id

@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
-from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.ids import set_deciders
 from dispatcher.core.messages import copied
 from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
@@ -144,7 +144,7 @@ def _refusal(
     if any(opinion.reviewer_id == reviewer_id for opinion in review.opinions):
         text = "you have already given your opinion on this review"
         return WrongState("DECIDED_BEFORE", text, review_id=review.review_id)
-    if reviewer_id in deciders(review):
+    if reviewer_id in review.decided_by_ids:
         return NotYours("OWN_DECISION", "you cannot review your own decision", review_id=review.review_id)
     if (
         review.subject_id in met

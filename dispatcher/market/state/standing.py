@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.complete import check_same_members
 from dispatcher.core.errors import WrongState
-from dispatcher.core.ids import deciders, keyed_hash, pack
+from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.messages import named_value, value_name
 from dispatcher.policy.defaults import half_life_s
 from gig.v1 import policy_pb2 as policy_pb
@@ -38,7 +38,7 @@ class Account:
     @property
     def is_set_by_human(self) -> bool:
         """Return whether a human made the last decision about the account."""
-        return self.change is not None and bool(deciders(self.change))
+        return self.change is not None and bool(self.change.decided_by_ids)
 
     def check_unrestricted(self) -> None:
         """Raise WrongState if a human has restricted or ended the account."""

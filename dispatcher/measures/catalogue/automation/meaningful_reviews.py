@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.core.ids import deciders
 from dispatcher.core.times import SECOND, span
 from dispatcher.measures.accumulators import on, ratio
 from dispatcher.measures.declaration import Family, Value, counter, measure, only
@@ -45,7 +44,7 @@ def _is_meaningful(review: transparency_pb.Review, saw_evidence: list[str]) -> b
     Source: Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793: merely signing what a system
     proposes is not human intervention.
     """
-    authors = deciders(review)
+    authors = review.decided_by_ids
     return bool(review.opinions) and all(
         opinion.reviewer_id in saw_evidence
         and span(opinion.time_spent) >= SHORTEST_S * SECOND

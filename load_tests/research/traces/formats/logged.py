@@ -8,7 +8,6 @@ from typing import Any
 
 import pyarrow as pa
 
-from dispatcher.core.ids import deciders
 from dispatcher.core.messages import name_or_number, value_names
 from dispatcher.core.times import SECOND, micros, span
 from geo.units import from_e7
@@ -94,7 +93,7 @@ class Topics:
     def of(self, review: transparency_pb.Review) -> dict[str, Any]:
         """Return the fields of an Opinion that identify a review that has just been opened."""
         about = review.job_id or review.subject_id
-        if review.kind == transparency_pb.REVIEW_KIND_STANDING and not deciders(review):
+        if review.kind == transparency_pb.REVIEW_KIND_STANDING and not review.decided_by_ids:
             # A rule opened this review after a rating. Identify it by the rated job, which may have another courier in
             # a replay.
             about = self.last_rated.get(review.subject_id, about)
@@ -150,7 +149,7 @@ class LoggedActions:
         self._reviews[review.review_id] = topic | {"opinions_needed": review.opinions_needed}
         if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
             self._actions.append(Contest(time=now_us, person_id=review.subject_id, **topic))
-        elif review.kind == transparency_pb.REVIEW_KIND_STANDING and (operators := deciders(review)):
+        elif review.kind == transparency_pb.REVIEW_KIND_STANDING and (operators := review.decided_by_ids):
             self._actions.append(ReviewRequest(time=now_us, about=review.subject_id, person_id=operators[0]))
 
     def give_opinion(self, body: events_pb.ReviewOpinionGiven, now_us: int) -> None:

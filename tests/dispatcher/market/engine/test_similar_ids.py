@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
-from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.ids import set_deciders
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
@@ -117,8 +117,8 @@ def test_actions_of_one_person_do_not_change_others(clients, acts) -> None:
 def test_exactly_the_named_people_count_as_deciders(names: list[str], other: str) -> None:
     for record in (pb.Review(), pb.Decision(), rating_pb.StandingChange()):
         set_deciders(record, names)
-        assert deciders(record) == list(dict.fromkeys(names))
-        assert (other in deciders(record)) == (other in names)
+        assert record.decided_by_ids == list(dict.fromkeys(names))
+        assert (other in record.decided_by_ids) == (other in names)
 
 
 @given(ids, st.sampled_from(("client", "courier", "operator")), ids, st.sampled_from(("client", "courier")))
