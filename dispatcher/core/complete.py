@@ -36,19 +36,22 @@ def complete(table: Keyed, needed: Iterable[Any], what: str, without: Collection
         ((keys | none_needed) - needed, "has keys that do not exist", "remove them, or correct their spelling"),
         (keys & none_needed, "has entries for keys that need none", "remove one of the two"),
     )
-    _raise_problems(what, names, problems)
+    sentences = [
+        f"The table of {what} {problem}: {', '.join(sorted(_key_name(key, names) for key in wrong))}; {remedy}."
+        for wrong, problem, remedy in problems
+        if wrong
+    ]
+    if sentences:
+        raise IncompleteTable(" ".join(sentences))
     return table
 
 
-def known(table: Keyed, existing: Iterable[Any], what: str) -> Keyed:
+def known(table: Keyed, existing: Collection[Any], what: str) -> Keyed:
     """Return ``table`` after checking that all its keys exist. Raise IncompleteTable.
 
     For tables that need no entry for a new key.
     """
-    names = existing if isinstance(existing, Numbers) else {}
-    unknown = set(table) - set(existing)
-    _raise_problems(what, names, ((unknown, "has keys that do not exist", "remove them, or correct their spelling"),))
-    return table
+    return complete(table, existing, what, without=set(existing) - set(table))
 
 
 def check_same_members(kind: type[Enum], contract: type[int], without: Collection[str] = ()) -> None:
@@ -73,16 +76,6 @@ def subclasses_in(namespace: Mapping[str, Any], base: type[Base]) -> tuple[type[
     """Return the subclasses of ``base`` in a module, in their order there. ``namespace``: ``vars()`` of the module."""
     classes = [one for one in namespace.values() if isinstance(one, type)]
     return tuple(one for one in classes if issubclass(one, base) and one is not base)
-
-
-def _raise_problems(what: str, names: Mapping[Any, str], problems: Iterable[tuple[set[Any], str, str]]) -> None:
-    sentences = [
-        f"The table of {what} {problem}: {', '.join(sorted(_key_name(key, names) for key in keys))}; {remedy}."
-        for keys, problem, remedy in problems
-        if keys
-    ]
-    if sentences:
-        raise IncompleteTable(" ".join(sentences))
 
 
 def _key_name(key: Any, names: Mapping[Any, str]) -> str:

@@ -306,8 +306,7 @@ def packed(part: bytes) -> bytes:
 
 async def markets(database: Database) -> list[str]:
     """Return the ids of the markets in the database."""
-    rows: list[Any] = await database.fetch(query("markets"))
-    return [row["market_id"] for row in rows]
+    return [row["market_id"] for row in await database.fetch(query("markets"))]
 
 
 async def ends_of_logs(database: Database) -> dict[str, tuple[int, int]]:

@@ -141,7 +141,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "policy_announced": operations.policy_announced,
         "job_rated": reviews.job_rated,
         "rating_revised": reviews.rating_revised,
-        "tip_added": jobs.tip_added,
+        "tip_added": operations.ended_job_changed,
         "period_settled": couriers.period_settled,
         "standing_changed": reviews.standing_changed,
         "review_opened": reviews.review_opened,

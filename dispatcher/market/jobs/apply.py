@@ -276,13 +276,6 @@ def expense_added(state: MarketState, event: Event) -> None:
         ledger.record(job.money, body.postings)
 
 
-def tip_added(state: MarketState, event: Event) -> None:
-    tipped = event.tip_added.job
-    job = state.jobs.get(tipped.job_id)
-    if job is not None:
-        job.CopyFrom(tipped)
-
-
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
     job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
