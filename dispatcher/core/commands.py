@@ -1,6 +1,7 @@
 """Commands to a market: a request with what the server knows besides it. The market refuses it, or makes events.
 
-Most requests are messages of the contract. This module defines the others, which the server or the market itself makes.
+Most requests are messages of the contract. A request that only records a fact is the body of its event. This module
+defines the others, which the server or the market itself makes.
 """
 
 from __future__ import annotations
@@ -226,16 +227,6 @@ class SignOut:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RecordAccess:
-    """Record that a person with privileged access has read personal data. ``subject_ids`` empty: data of everyone."""
-
-    reader_id: str
-    role: str
-    method: str
-    subject_ids: tuple[str, ...]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class PostponeErasure:
     """Record a request for erasure that has to wait for the person's account. ``erasure``: the identity of the call."""
 
@@ -264,37 +255,11 @@ class CompleteErasure:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RecordClockOffset:
-    """Record the clock offset of a courier's device. ``offset_us``: how far it is behind, negative if it is ahead."""
-
-    courier_id: str
-    offset_us: int
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class ObserveQueues:
     """Update the queues of zones. ``zones``: index of the zone that each courier of ``numbers`` is in, or -1."""
 
     numbers: Ints
     zones: Ints
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RecordLostContact:
-    """Record that the market has lost contact with the phone of a courier who has picked up a job.
-
-    ``last_heard_us``: market time of the last contact, in microseconds.
-    """
-
-    courier_id: str
-    last_heard_us: int
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RecordRegainedContact:
-    """Record that the market has contact with a courier's phone again."""
-
-    courier_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

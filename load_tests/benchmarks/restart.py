@@ -22,7 +22,6 @@ import typer
 from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.log.projections import Projections
@@ -180,7 +179,7 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
 async def _make(host: MarketHost, maker: Snapshots, snapshots: int) -> None:
     for number in range(snapshots):
         command = Command(
-            commands.RecordAccess(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
+            events_pb.DataAccessed(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
         )
         await host.served.submit(command, lambda _market: None)
         await host.served.current_tables()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copied, value_name
-from dispatcher.core.times import duration, micros
+from dispatcher.core.times import micros
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
@@ -107,15 +107,11 @@ def set_destination(state: MarketState, request: SetDestinationRequest, context:
     return courier.courier_id
 
 
-@decides(commands.RecordClockOffset)
-def record_clock_offset(state: MarketState, request: commands.RecordClockOffset, context: Context) -> str:
+@decides(events_pb.CourierClockEstimated)
+def record_clock_offset(state: MarketState, request: events_pb.CourierClockEstimated, context: Context) -> str:
     """Record the clock offset of the courier's device, for use after a restart of the server."""
     courier = state.courier(request.courier_id)
-    context.add(
-        courier_clock_estimated=events_pb.CourierClockEstimated(
-            courier_id=courier.courier_id, offset=duration(request.offset_us)
-        )
-    )
+    context.add(courier_clock_estimated=request)
     return courier.courier_id
 
 

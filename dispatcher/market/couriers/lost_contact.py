@@ -71,8 +71,8 @@ def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
     )
 
 
-@decides(commands.RecordLostContact)
-def record_lost_contact(state: MarketState, request: commands.RecordLostContact, context: Context) -> str:
+@decides(events_pb.ContactLost)
+def record_lost_contact(state: MarketState, request: events_pb.ContactLost, context: Context) -> str:
     """Record lost contact with a courier who has picked up a job. Do nothing for other couriers, or a second time."""
     courier = state.courier(request.courier_id)
     job_ids = picked_up_jobs(state, courier)
@@ -80,19 +80,19 @@ def record_lost_contact(state: MarketState, request: commands.RecordLostContact,
         context.add(
             contact_lost=events_pb.ContactLost(
                 courier_id=courier.courier_id,
-                last_heard_time=timestamp(min(request.last_heard_us, context.now_us)),
+                last_heard_time=timestamp(min(micros(request.last_heard_time), context.now_us)),
                 job_ids=job_ids,
             )
         )
     return courier.courier_id
 
 
-@decides(commands.RecordRegainedContact)
-def record_regained_contact(state: MarketState, request: commands.RecordRegainedContact, context: Context) -> str:
+@decides(events_pb.ContactRegained)
+def record_regained_contact(state: MarketState, request: events_pb.ContactRegained, context: Context) -> str:
     """Record regained contact with a courier. Do nothing if contact was not lost."""
     courier = state.courier(request.courier_id)
     if courier.HasField("silent_since"):
-        context.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
+        context.add(contact_regained=request)
     return courier.courier_id
 
 

@@ -17,7 +17,7 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
-from dispatcher.core.times import SECOND, micros, span
+from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market.engine.market import Market
 from dispatcher.market.rounds import surge
 from dispatcher.market.rounds.problem import Round
@@ -309,7 +309,7 @@ class Driver:
 
     def _regain_or_end(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
         if heard_us > micros(self._market.state.couriers[courier_id].silent_since):
-            return self._market.decide(Command(commands.RecordRegainedContact(courier_id=courier_id)), now_us)
+            return self._market.decide(Command(events_pb.ContactRegained(courier_id=courier_id)), now_us)
         return self._market.decide(Command(commands.EndLostJobs(courier_id=courier_id)), now_us)
 
     def _lose_contact(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
@@ -317,7 +317,7 @@ class Driver:
         if courier.state != WITH_JOB or courier.HasField("silent_since"):
             return []
         return self._market.decide(
-            Command(commands.RecordLostContact(courier_id=courier_id, last_heard_us=heard_us)), now_us
+            Command(events_pb.ContactLost(courier_id=courier_id, last_heard_time=timestamp(heard_us))), now_us
         )
 
     def _silence_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:

@@ -21,14 +21,10 @@ from ratings.standing import Level
 OPEN_ACCOUNT = "OPEN_ACCOUNT"
 
 
-@decides(commands.RecordAccess)
-def record_access(_state: MarketState, request: commands.RecordAccess, context: Context) -> str:
+@decides(events_pb.DataAccessed)
+def record_access(_state: MarketState, request: events_pb.DataAccessed, context: Context) -> str:
     """Record that an operator or reviewer has read data about people by privileged access."""
-    context.add(
-        data_accessed=events_pb.DataAccessed(
-            reader_id=request.reader_id, role=request.role, method=request.method, subject_ids=request.subject_ids
-        )
-    )
+    context.add(data_accessed=request)
     return ""
 
 

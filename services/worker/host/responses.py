@@ -14,7 +14,6 @@ from typing import Any
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import descriptor_of, fields_below
 from dispatcher.core.money import digits_of
@@ -24,6 +23,7 @@ from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
 from dispatcher.market.job_model.stops import FIRST, LAST
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
@@ -162,7 +162,7 @@ async def record_accesses(served: ServedMarket, call: Call[Any], response: Messa
         people = await _without_erased(served, people)
     if people:
         command = Command(
-            commands.RecordAccess(
+            events_pb.DataAccessed(
                 reader_id=call.caller.person_id,
                 role=call.caller.role,
                 method=call.method,

@@ -191,7 +191,9 @@ class Positions:
     def clocks_to_log(self) -> list[Command]:
         """Return commands that record new estimates of devices' clocks on the log."""
         return [
-            Command(commands.RecordClockOffset(courier_id=self._courier_id(number), offset_us=offset_ms * 1000))
+            Command(
+                events_pb.CourierClockEstimated(courier_id=self._courier_id(number), offset=duration(offset_ms * 1000))
+            )
             for number, offset_ms in self.clocks.to_log(self._clock.now() // 1000)
         ]
 

@@ -10,9 +10,11 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
+from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, queries
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
@@ -75,7 +77,7 @@ def report_no_show(bench: Bench) -> None:
 
 def lose_contact(bench: Bench) -> None:
     bench.progress("PICKED_UP")
-    bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now)))
+    bench.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(bench.now))))
     bench.wait(86_400)
     bench.do(Command(commands.EndLostJobs(courier_id="bo")))
 

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.ids import set_deciders
 from dispatcher.core.messages import copied
@@ -59,7 +58,7 @@ def worked() -> Bench:
     bench.do(Command(OpenReviewRequest(operator_id="olu", subject_id="bo-the-courier", statement="a second complaint")))
     bench.do(
         Command(
-            commands.RecordAccess(
+            events_pb.DataAccessed(
                 reader_id="olu", role="operator", method="CourierService/GetCourier", subject_ids=("bo-the-courier",)
             )
         )

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound
-from dispatcher.core.times import SECOND, span
+from dispatcher.core.times import SECOND, duration, span
 from dispatcher.market import Market
+from gig.v1 import events_pb2 as events_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import Bench
 
@@ -17,7 +17,7 @@ from tests.support.kit import Bench
 def test_an_offset_survives_log_snapshot_and_shifts(offset_us: int) -> None:
     bench = Bench()
     bench.online()
-    bench.do(Command(commands.RecordClockOffset(courier_id="bo", offset_us=offset_us)))
+    bench.do(Command(events_pb.CourierClockEstimated(courier_id="bo", offset=duration(offset_us))))
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(60)
     bench.online()
@@ -27,4 +27,4 @@ def test_an_offset_survives_log_snapshot_and_shifts(offset_us: int) -> None:
 
 def test_an_offset_of_an_unknown_courier_is_refused() -> None:
     with pytest.raises(NotFound):
-        Bench().do(Command(commands.RecordClockOffset(courier_id="nobody", offset_us=1)))
+        Bench().do(Command(events_pb.CourierClockEstimated(courier_id="nobody", offset=duration(1))))

@@ -46,7 +46,7 @@ def aboard(bench: Bench, job_id: str = "job") -> None:
 
 
 def lose(bench: Bench) -> list[events_pb.Event]:
-    return bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now)))
+    return bench.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(bench.now))))
 
 
 def end(bench: Bench) -> list[events_pb.Event]:
@@ -90,7 +90,7 @@ def test_couriers_with_contact_or_without_a_pickup_are_not_affected() -> None:
     bench = Bench()
     bench.assign()
     assert lose(bench) == []
-    assert bench.do(Command(commands.RecordRegainedContact(courier_id="bo"))) == []
+    assert bench.do(Command(events_pb.ContactRegained(courier_id="bo"))) == []
     bench.progress("PICKED_UP")
     bench.wait(10 * HOUR)
     assert end(bench) == []
@@ -248,7 +248,9 @@ def _act(bench: Bench, phone: _Phone, action: str, seconds: int) -> None:
         case "look":
             # The part of the server, which knows the last contact with the phone.
             if bench.now - phone.heard_us >= span(queries.policy(bench.market).jobs.lost_contact.task_after):
-                events = bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=phone.heard_us)))
+                events = bench.do(
+                    Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(phone.heard_us)))
+                )
                 assert kinds(events) == (["contact_lost"] if held and not silent else [])
         case "end":
             due = {job_id for job_id in held if silent and phone.deadline_us(job_id) <= bench.now}
@@ -258,7 +260,7 @@ def _act(bench: Bench, phone: _Phone, action: str, seconds: int) -> None:
             assert offline == bool(due and due == set(held))
         case "hear":
             phone.heard_us = bench.now
-            bench.do(Command(commands.RecordRegainedContact(courier_id="bo")))
+            bench.do(Command(events_pb.ContactRegained(courier_id="bo")))
             assert not list(queries.lost_jobs(bench.market))
         case "progress":
             if held:

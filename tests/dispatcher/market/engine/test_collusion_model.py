@@ -18,6 +18,7 @@ from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.state.changes import ASKED
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import (
@@ -222,7 +223,7 @@ class Collusion(Model):
     @precondition(lambda self: self._courier().job_ids)
     @rule()
     def fall_silent(self) -> None:
-        self._try(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=self.bench.now)))
+        self._try(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(self.bench.now))))
         self.bench.wait(12 * 3600)
         self._try(Command(commands.EndLostJobs(courier_id="bo")))
 

@@ -21,6 +21,7 @@ from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.policy import load
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -157,12 +158,12 @@ class MarketModel(RushRules, SeriesRules):
                 progress.occurred_time.CopyFrom(timestamp(self.bench.now - late_s * SECOND))
             self._try(Command(ReportProgressRequest(courier_id=courier, progress=progress)))
 
-    @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, commands.RecordRegainedContact]))
+    @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, events_pb.ContactRegained]))
     def contact(self, courier, what):
         """Lose contact with a phone. Later its jobs end, or contact returns."""
         known = queries.couriers(self.bench.market).get(courier)
         if known is None or not known.HasField("silent_since"):
-            self._try(Command(commands.RecordLostContact(courier_id=courier, last_heard_us=self.bench.now)))
+            self._try(Command(events_pb.ContactLost(courier_id=courier, last_heard_time=timestamp(self.bench.now))))
         else:
             self._try(Command(what(courier_id=courier)))
 

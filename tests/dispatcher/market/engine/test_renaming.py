@@ -131,7 +131,7 @@ class Script:
                 self.answer_flag(names[0])
             else:
                 note = Command(
-                    commands.RecordAccess(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
+                    events_pb.DataAccessed(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
                 )
                 bench.do(note)
 

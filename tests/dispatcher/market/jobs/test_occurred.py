@@ -10,11 +10,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.log.projections import Rows
 from dispatcher.log.verification import violations
@@ -276,7 +275,7 @@ def test_positions_limit_the_time_of_a_claimed_arrival() -> None:
 def test_the_present_error_of_the_devices_clock_is_corrected_and_not_the_one_on_the_log() -> None:
     bench = Bench()
     bench.assign()
-    bench.do(Command(commands.RecordClockOffset(courier_id="bo", offset_us=-120 * SECOND)))
+    bench.do(Command(events_pb.CourierClockEstimated(courier_id="bo", offset=duration(-120 * SECOND))))
     bench.now += 1_000 * SECOND
     (event,) = report(bench, "ARRIVED", at_us=bench.now - 900 * SECOND, offset_us=600 * SECOND)
     assert micros(event.courier_arrived.occurred.time) == bench.now - 300 * SECOND

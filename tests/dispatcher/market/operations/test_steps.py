@@ -15,6 +15,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import HERE, THERE, Bench, intervention, stop
@@ -159,7 +160,7 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
         bench.place(kind=types_pb2.JOB_KIND_DELIVERY, stops=stops, collect_minor_units=70, pays_cash=pays_cash)
         assign(bench, mode=AGREED)
         bench.progress("PICKED_UP")
-    lost.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=lost.now)))
+    lost.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(lost.now))))
     lost.wait(3 * 3600)
     lost.do(Command(commands.EndLostJobs(courier_id="bo")))
     with pytest.raises(WrongState, match="complete the whole job"):

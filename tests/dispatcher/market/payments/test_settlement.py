@@ -16,6 +16,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import Market
 from dispatcher.market.state.changes import ASKED
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import AnswerChangeRequest, ChangeAnswer, GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
@@ -50,7 +51,7 @@ def picked_up(preset: str = "plain", at: LatLng = HERE, toll: int = 0, **more: o
 
 
 def lose_contact(bench: PhoneBench) -> None:
-    bench.do(Command(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now)))
+    bench.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(bench.now))))
     bench.wait(3 * 3600)
     bench.do(Command(commands.EndLostJobs(courier_id="bo")))
 

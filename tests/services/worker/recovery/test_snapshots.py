@@ -7,13 +7,13 @@ import zlib
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DamagedLog
 from dispatcher.log.verification import verify_log
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from dispatcher.measures.recording.handlers import RECORDING
+from gig.v1 import events_pb2 as events_pb
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
@@ -31,7 +31,7 @@ async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
     await host.start()
     for number in range(deeds):
         note = Command(
-            commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
+            events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
         )
         await host.served.submit(note, lambda _market: None)
     await host.served.current_tables()
@@ -55,7 +55,9 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
     name = f"damaged-{which}-{list(DAMAGES.values()).index(change)}"
     for _ in range(2):
         async with hosted(pool, name) as host:
-            note = Command(commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=("ann",)))
+            note = Command(
+                events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=("ann",))
+            )
             await host.served.submit(note, lambda _market: None)
     before = host.market.snapshot().SerializeToString(deterministic=True)
     last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)" if which == "latest" else ""
