@@ -168,7 +168,7 @@ class Market:
     def use_roads(self, roads: Roads) -> None:
         """Use these roads from the next ``opening`` or ``resuming`` on. ``apply`` then adds legs to the events."""
         self.state.roads = roads
-        if self.state.travel is not None:
+        if self.state.policy.version:
             self.state.renew_travel()
 
     def count_time_away(self, now_us: int) -> None:

@@ -36,7 +36,7 @@ def advise(state: MarketState, request: commands.RequestAdvice, context: Context
     courier_id = request.courier_id
     if state.courier(courier_id).state not in WITHOUT_JOB:
         raise WrongState("COURIER_NOT_FREE", "ask for advice when you are online without a job", courier_id=courier_id)
-    if courier_id in state.advice or state.travel is None or not (jobs := _jobs_per_hour(state, now_us)):
+    if courier_id in state.advice or not (jobs := _jobs_per_hour(state, now_us)):
         return courier_id
     number, cells = state.courier_index[courier_id], list(jobs)
     moved = PositionDelta(request.numbers, request.latitude_e7, request.longitude_e7)

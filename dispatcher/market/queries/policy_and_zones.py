@@ -79,7 +79,6 @@ def surge(market: Market) -> SurgeField:
 
 def travel(market: Market) -> TravelTime:
     """Return the travel-time model of the policy in force."""
-    assert market.state.travel is not None, "a market is opened with its policy"
     return market.state.travel
 
 

@@ -97,7 +97,6 @@ class JobCouriers:
         jobs = [job for job in known if job is not None and job.state in lifecycle.HELD]
         if not jobs:
             return {}
-        assert state.travel is not None, "a market is opened with its policy"
         self._legs = {number: known for number, known in self._legs.items() if number in state.columns.plans}
         places = zip(jobs, self._places(state, jobs), strict=True)
         views = [self._view(state, job, *place, as_planned=as_planned) for job, place in places]

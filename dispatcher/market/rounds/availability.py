@@ -88,7 +88,6 @@ class _Area:
     """The cell of a place. ``reach_s``: the median seconds from its centre to the edge of a disc of the same size."""
 
     def __init__(self, state: MarketState, at: types_pb.Position, now_us: int) -> None:
-        assert state.travel is not None, "a market is opened with its policy"
         self._state = state
         self._cell = cell_at(at.latitude, at.longitude, RESOLUTION)
         self._centre = centre_of(self._cell)

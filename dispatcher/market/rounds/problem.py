@@ -125,7 +125,6 @@ def problem_of(
     ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs.
     """
     queue, floor = state.queue if queue is None else queue, state.policy.floor
-    assert state.travel is not None, "a market is opened with its policy"
     skills = skill_columns([row.skills for row in queue.values()], skills_of(state, queue, numbers))
     return Problem(
         jobs=job_columns(queue, skills, now_us),

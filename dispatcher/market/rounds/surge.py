@@ -295,7 +295,7 @@ def _advice_problem(
         for courier_id in _eligible_couriers(state, now_us - span(state.policy.nudges.rest))
         if state.courier_index[courier_id] not in set_aside.absent
     )
-    if not couriers or not field.cells.size or state.travel is None:
+    if not couriers or not field.cells.size:
         return None
     numbers = np.array([state.courier_index[courier_id] for courier_id in couriers], np.int64)
     positions = np.column_stack([from_e7_array(latitude[numbers]), from_e7_array(longitude[numbers])])

@@ -31,7 +31,7 @@ from dispatcher.market.state.positions import Phones, PositionDelta
 from dispatcher.market.state.rounds import Exclusion, QueuedJob
 from dispatcher.market.state.series import SeriesBook, place_us
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
-from dispatcher.market.state.travel_models import travel_model
+from dispatcher.market.state.travel_models import USUAL_LINE, travel_model
 from dispatcher.market.state.zone_queue import ZoneQueue
 from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
@@ -99,7 +99,7 @@ class MarketState:
     evidence: dict[str, events_pb.JobEvidence] = field(default_factory=dict)
     # The cells (degree_cell) in which jobs have had their pickup
     job_cells: set[int] = field(default_factory=set)
-    travel: TravelTime | None = None
+    travel: TravelTime = USUAL_LINE
     # The rules of the policy's time zone as the log holds them; empty if it names none.
     time_zone_rules: bytes = b""
     delays: StopDelays = field(default_factory=StopDelays)

@@ -9,7 +9,7 @@ from geo.travel.models import PROFILE_MPS, HourlyTravel, Planar, Profile, Straig
 from geo.travel.roads.model import OnRoads, Roads
 from gig.v1 import policy_pb2 as policy_pb
 
-# Stands in for the table under a policy that has only roads.
+# Stands in for the table under a policy that has only roads, and for the model of a market without a policy.
 USUAL_LINE = StraightLine(1.3, (PROFILE_MPS.item(Profile.CAR),))
 
 

@@ -44,7 +44,6 @@ def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile,
 
     If the table has no route, the router's does not count, because no round could plan it.
     """
-    assert state.travel is not None, "a market is opened with its policy"
     roads, at_s = state.roads, at_us / SECOND
     if not roads.profiles:
         return MeasuredLeg(*state.travel.leg(*start, *end, at_s), job_pb.TRIP_SOURCE_UNSPECIFIED)

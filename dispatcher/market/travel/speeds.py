@@ -42,7 +42,7 @@ def profile_of(state: MarketState, courier_id: str) -> Profile:
 def profiles(state: MarketState, numbers: Ints) -> Ints:
     """Return the profiles of the couriers with these numbers, shape (n,). Without roads, all are CAR."""
     found = np.zeros(numbers.size, np.int64)
-    if state.travel is not None and uses_roads(state.travel):
+    if uses_roads(state.travel):
         for vehicle, profile in PROFILES.items():
             found[state.columns.vehicle[numbers] == vehicle_mask([vehicle])] = profile
     return found
@@ -50,14 +50,13 @@ def profiles(state: MarketState, numbers: Ints) -> Ints:
 
 def travel_of(state: MarketState, courier_id: str) -> TravelTime:
     """Return the travel model along the routes of a courier's vehicle. Multiply its seconds by their pace."""
-    assert state.travel is not None, "a market is opened with its policy"
     return by_profile(state.travel, profile_of(state, courier_id))
 
 
 # --- Paces
 
 
-def model_mps(travel: TravelTime | None, at_us: int) -> float:
+def model_mps(travel: TravelTime, at_us: int) -> float:
     """Return the speed for which a travel model gives its times, in m/s."""
     if isinstance(travel, StraightLine):
         return travel.speed(at_us / SECOND)
