@@ -231,12 +231,6 @@ class LogChecker:
             self.courier_of.update(dict.fromkeys(body.job_ids, body.courier_id))
 
 
-def violations(events: Iterable[events_pb.Event]) -> list[str]:
-    """Return a sentence for each broken invariant of a log."""
-    checker = LogChecker()
-    return [sentence for event in events for sentence in checker.check(event)]
-
-
 def _job_ids(body: object) -> list[str]:
     if isinstance(body, events_pb.OfferMade):
         return [offered.job_id for offered in body.offer.jobs]

@@ -7,7 +7,6 @@ from math import ceil
 import numpy as np
 
 from dispatcher.core.times import SECOND
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
@@ -18,6 +17,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.worker.positions.intake import PositionTrail
 from tests.support.kit import HERE, Bench, LatLng
+from tests.support.logs import violations
 
 SEND_EVERY_S = 60
 

@@ -14,7 +14,6 @@ from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_NO_ONE, NAMES_PEOPLE
 from dispatcher.languages.reasons import with_sentences
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -29,6 +28,7 @@ from gig.v1.operations_service_pb2 import SettleAccountRequest
 from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetBlockRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import Bench, call_by
+from tests.support.logs import violations
 
 
 # Texts in the contract that do not name people: words, ids of things, places, formats.

@@ -6,11 +6,12 @@ import pytest
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.log.verification import LogVerifier, violations
+from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2, types_pb2
 from tests.support.kit import Bench, stop
+from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, quote
 from tests.support.market.plans import at, holding, reserving
 

@@ -17,7 +17,6 @@ from dispatcher.log.ack_log import write_ack_log
 from dispatcher.log.audit import acts_of
 from dispatcher.log.files import read_log, write_log
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
@@ -27,6 +26,7 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
 from services.cli.main import app
 from tests.support.kit import SECRET, Bench, call_by, spec
+from tests.support.logs import violations
 
 KEY = b"a key of sixteen"
 

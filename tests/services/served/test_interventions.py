@@ -11,7 +11,6 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2
@@ -22,6 +21,7 @@ from services.cli.main import app
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.interventions import agreed, intervene
 from tests.support.kit import HERE
+from tests.support.logs import violations
 from tests.support.signing import WALLET, caller
 from tests.support.steps import export
 from tests.support.stream import CourierClient, place_request

@@ -6,7 +6,6 @@ import grpc
 import pytest
 
 from dispatcher import policy
-from dispatcher.log.verification import violations
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
@@ -15,6 +14,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.support.hand_market import HandMarket, hand_market
+from tests.support.logs import violations
 from tests.support.signing import WALLET
 from tests.support.stream import CourierClient, place_request
 

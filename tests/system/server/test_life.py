@@ -22,7 +22,6 @@ from typer.testing import CliRunner
 
 from dispatcher.log.files import read_log
 from dispatcher.log.store import LogStore, open_pool
-from dispatcher.log.verification import violations
 from dispatcher.market import Market
 from dispatcher.measures import Measures, Reading
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
@@ -34,6 +33,7 @@ from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, pos
 from services.runtime.metrics import PortTaken
 from tests.dispatcher.measures.recomputed import values
 from tests.support.hosting import running_postgres
+from tests.support.logs import violations
 from tests.support.patience import patient_policy
 from tests.support.processes import output_lines, spawned_by
 from tests.support.signing import signed_channel

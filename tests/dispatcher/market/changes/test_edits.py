@@ -8,7 +8,6 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, plan_stop, stops_of
 from dispatcher.money.ledger_check import check_ledger
@@ -16,6 +15,7 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from tests.support.kit import START, Bench, intervention, north, place_at, spec, stop
+from tests.support.logs import violations
 from tests.support.market.changes import ELSEWHERE, accept, answer, dropoff, quote, riding, state_of
 from tests.support.market.operations import AGREED, BY, to
 

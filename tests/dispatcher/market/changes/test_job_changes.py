@@ -16,7 +16,6 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.explain.privacy import redact_job_for_courier
 from dispatcher.log.privacy.erasure import redact
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2, job_pb2, types_pb2
@@ -25,6 +24,7 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 from matching.solve.round import solve
 from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at, stop
+from tests.support.logs import violations
 from tests.support.market.changes import (
     ACCEPT,
     DECLINE,

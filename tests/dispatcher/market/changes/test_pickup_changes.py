@@ -11,7 +11,6 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.explain import sentences
 from dispatcher.languages import ENGLISH
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
@@ -19,6 +18,7 @@ from gig.v1 import job_service_pb2 as pb
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 from gig.v1.operations_service_pb2 import PauseIntakeRequest
 from tests.support.kit import HERE, Bench, intervention, place_at
+from tests.support.logs import violations
 from tests.support.market.changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
 from tests.support.market.operations import AGREED, BY, to
 from tests.support.market.scheduling import (

@@ -7,11 +7,11 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2
 from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at
+from tests.support.logs import violations
 
 PICKUP, DROPOFF = job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF
 FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)

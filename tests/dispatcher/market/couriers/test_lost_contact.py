@@ -15,7 +15,6 @@ from dispatcher.core.errors import DispatchError, PolicyError, WrongState
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.money.ledger import courier_amount
@@ -27,6 +26,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import SECRET, Bench
+from tests.support.logs import violations
 
 HOUR = 3600
 FAULTS = st.sampled_from([0, job_pb2.FAULT_NOBODY, job_pb2.FAULT_COURIER, job_pb2.FAULT_PLATFORM])

@@ -10,7 +10,6 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import FIRST, LAST, field_of, stops_of, with_stops
 from dispatcher.market.queries.logged_trips import trips_of_log
@@ -20,6 +19,7 @@ from gig.v1 import job_pb2, snapshot_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import Dropoff, QuoteChangeRequest
 from tests.support.kit import HERE, START, Bench, north, spec, stop
+from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, dropoff, quote
 from tests.support.market.plans import checked_plan
 

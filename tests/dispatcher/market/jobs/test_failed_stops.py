@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, Bench, stop
+from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, quote, state_of
 from tests.support.market.offers import sharing
 

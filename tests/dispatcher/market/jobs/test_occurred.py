@@ -16,7 +16,6 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.log.projections import Rows
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.couriers.snapshot import restore_clock
 from dispatcher.market.state.positions import Phones
@@ -33,6 +32,7 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest, 
 from gig.v1.pay_service_pb2 import AddTipRequest
 from services.worker.host.applied_event import applied
 from tests.support.kit import HERE, THERE, Bench, Phone
+from tests.support.logs import violations
 
 FAR = (40.95, -73.98)
 PRESETS = ["plain", "nyc-tlc", "prop22", "fairwork", "shared", "city"]

@@ -7,11 +7,11 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound, WrongState
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import THERE, Bench, intervention
+from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, OFFER, assign, to
 from tests.support.market.scheduling import (
     HOUR,

@@ -10,13 +10,13 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.job_service_pb2 import QuoteJobRequest
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from tests.support.kit import START, THERE, Bench, intervention, spec, stop
+from tests.support.logs import violations
 from tests.support.market.operations import BY
 from tests.support.zones import collection, square
 

@@ -7,7 +7,6 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import LAST, key_of
 from dispatcher.money.ledger_check import check_ledger
@@ -16,6 +15,7 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 from gig.v1.pay_service_pb2 import AddExpenseRequest
 from tests.support.kit import HERE, Bench, intervention, place_at, stop
+from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign, to
 from tests.support.phones import PhoneBench, between
 

@@ -10,7 +10,6 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.money.ledger_check import check_ledger
@@ -19,6 +18,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import HERE, THERE, Bench, intervention, stop
+from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign
 from tests.support.phones import PhoneBench, between
 

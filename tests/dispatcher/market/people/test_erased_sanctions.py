@@ -13,7 +13,6 @@ from dispatcher.core.redaction import Erased, people_in
 from dispatcher.log.event_texts import content_of
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -23,6 +22,7 @@ from gig.v1.operations_service_pb2 import Assignment, SetClientLimitsRequest
 from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
 from ratings.standing import Level
 from tests.support.kit import Bench, intervention
+from tests.support.logs import violations
 
 _numbers = itertools.count()
 

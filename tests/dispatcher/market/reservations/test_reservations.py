@@ -18,7 +18,6 @@ from dispatcher.explain.privacy import redact_job_for_client
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.timeline.subjects import jobs_in_history
 from dispatcher.languages import ENGLISH
-from dispatcher.log.verification import violations
 from dispatcher.market import PositionDelta, queries
 from dispatcher.measures.catalogue.automation.decisions import offer_has_reason
 from dispatcher.measures.catalogue.governmentality.offer_terms import is_complete
@@ -30,6 +29,7 @@ from gig.v1.courier_service_pb2 import GiveBackReservationRequest, GoOfflineRequ
 from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.support.kit import HERE, THERE, Bench, place_at
+from tests.support.logs import violations
 from tests.support.market.scheduling import (
     HOUR,
     MINUTE,

@@ -10,13 +10,13 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.operations_service_pb2 import Assignment
 from gig.v1.oversight_service_pb2 import SetBlockRequest
 from services.cli.operate.finding import sentences_about
 from tests.support.kit import Bench, intervention
+from tests.support.logs import violations
 from tests.support.market.scheduling import (
     HOUR,
     MINUTE,

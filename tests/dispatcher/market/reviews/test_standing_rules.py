@@ -7,7 +7,6 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
-from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.market.reviews.standing import rule_sentence
 from gig.v1 import events_pb2 as events_pb
@@ -16,6 +15,7 @@ from gig.v1.job_service_pb2 import CancelJobRequest
 from ratings.standing import Level, StandingCause, StandingRule
 from tests.dispatcher.market.reviews.helpers import ENDED, RESTRICTED, WATCH, decide, level, rated, strict, under_review
 from tests.support.kit import Bench
+from tests.support.logs import violations
 
 
 def test_a_rule_opens_a_review_without_other_consequences() -> None:

@@ -7,13 +7,13 @@ import pytest
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.oversight_service_pb2 import SetBlockRequest
 from matching.solve.round import solve
 from tests.support.kit import Bench
+from tests.support.logs import violations
 from tests.support.market.operations import assign
 from tests.support.market.scheduling import scheduling
 

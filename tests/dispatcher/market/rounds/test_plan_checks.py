@@ -9,7 +9,6 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
@@ -18,6 +17,7 @@ from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
 from matching.solve.round import solve
 from tests.support.kit import Bench, intervention, place_at, stop
+from tests.support.logs import violations
 from tests.support.market.offers import sharing
 from tests.support.market.plans import at, holding, reserving
 from tests.support.zones import collection, square

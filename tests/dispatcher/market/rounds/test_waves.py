@@ -11,7 +11,6 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import offer_for_courier
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -21,6 +20,7 @@ from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.operations_service_pb2 import Assignment
 from matching.solve.round import solve
 from tests.support.kit import HERE, Bench, intervention
+from tests.support.logs import violations
 from tests.support.market.agreement import check_records_agree
 from tests.support.market.offers import COURIERS, offered, waves_of
 

@@ -21,7 +21,6 @@ from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.log.privacy.erasure import redact
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import series_pb2 as pb
@@ -31,6 +30,7 @@ from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest, Se
 from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
 from tests.dispatcher.market.reviews.helpers import RESTRICTED, decide
 from tests.support.kit import HERE, START, THERE, Bench, spec, stop
+from tests.support.logs import violations
 from tests.support.market.scheduling import at, created, jobs, local, pickups, repeated
 from tests.support.zones import collection, square
 

@@ -12,13 +12,13 @@ from hypothesis import strategies as st
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
-from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from gig.v1.series_pb2 import ChangeSeriesRequest, SkipSeriesDateRequest
 from tests.sizes import costly
 from tests.support.kit import THERE, Bench
+from tests.support.logs import violations
 from tests.support.market.scheduling import HOUR, at, created, jobs, local, pickups, repeated
 from tests.support.zones import collection, square
 

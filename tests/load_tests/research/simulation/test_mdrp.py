@@ -14,7 +14,6 @@ from typer.testing import CliRunner
 from dispatcher import policy
 from dispatcher.core.times import micros
 from dispatcher.log.files import LogFileError, read_log
-from dispatcher.log.verification import violations as log_violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
@@ -33,6 +32,7 @@ from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
 from services.cli.main import app
 from tests.load_tests.recorded_days import FILES, REAL, busiest_part, needs_recorded_days
 from tests.sizes import Size, full_only
+from tests.support.logs import violations as log_violations
 
 # Days with fewer couriers than the orders need: published dispatchers leave some of them undelivered. The system
 # tests replay these as a whole. Others are replayed here, in part.

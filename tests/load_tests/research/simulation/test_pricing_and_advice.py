@@ -14,7 +14,6 @@ from dispatcher import policy as policies
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.plugins import PluginError, Plugins
 from dispatcher.core.times import SECOND
-from dispatcher.log.verification import violations
 from dispatcher.market import PositionDelta
 from dispatcher.market.rounds.repositioning import AdviceProblem, towards_surge
 from dispatcher.money.ledger import courier_amount
@@ -33,6 +32,7 @@ from load_tests.research.traces.reading import Trace
 from tests.sizes import Size, full_only
 from tests.support.days import replayed
 from tests.support.kit import HERE, THERE, Bench, north, stop
+from tests.support.logs import violations
 
 # Under the policy "city", it has surge and nudges.
 

@@ -13,7 +13,6 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND
 from dispatcher.log.files import open_log, write_event
-from dispatcher.log.verification import violations
 from dispatcher.measures.report import reading_of
 from gig.v1 import events_pb2 as events_pb
 from load_tests.research.simulation import busy_market
@@ -26,6 +25,7 @@ from load_tests.research.traces.reading import Trace, open_trace, read_trace
 from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.writing import write_trace
 from tests.support.days import replayed
+from tests.support.logs import violations
 
 SMALL = generated_day(4, 6, seed=5, hours=(12, 13))
 FIRST = SMALL.requests.to_pylist()[0]

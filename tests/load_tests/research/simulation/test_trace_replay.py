@@ -14,7 +14,6 @@ import pytest
 
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND, micros
-from dispatcher.log.verification import violations
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
 from load_tests.research.simulation.behaviour import settings
@@ -30,6 +29,7 @@ from load_tests.research.traces.schema import SHIFTS
 from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
 from tests.sizes import Size, full_only
 from tests.support.days import replayed
+from tests.support.logs import violations
 
 # The busiest part of a recorded day, so that many orders are in progress at a time.
 ORDERS = 12, 50

@@ -11,7 +11,6 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.core.times import micros
 from dispatcher.log.files import open_log, read_log
-from dispatcher.log.verification import violations
 from gig.v1 import courier_service_pb2 as courier_pb
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario
@@ -21,6 +20,7 @@ from load_tests.research.traces.formats.parquet import STOP_FILE
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
 from load_tests.research.traces.writing import write_trace
+from tests.support.logs import violations
 
 HEADER = "request_id,latitude,longitude,after,service_s,unloaded\n"
 REQUESTS = (
