@@ -149,8 +149,7 @@ def _union(*cells: Ints) -> Ints:
     ordered.sort()
     is_first = np.empty(ordered.size, bool)
     is_first[:1], is_first[1:] = True, ordered[1:] != ordered[:-1]
-    distinct: Ints = ordered[is_first]
-    return distinct
+    return ordered[is_first]
 
 
 def _previous_weight(before: SurgeField, policy: policy_pb.SurgePolicy, now_us: int) -> float:
@@ -181,8 +180,7 @@ def _multipliers(demand: Ints, supply: Ints, before: Ints, policy: policy_pb.Sur
     # A lower cap of a new policy applies at once, regardless of max_change_percent.
     final = _clipped(limited, policy.floor_percent, policy.cap_percent)
     # The result can be NaN if supply and prior are both zero, or if the policy has no bounds. Treat NaN as no surge.
-    percent: Ints = np.where(np.isnan(final), NO_SURGE_PERCENT, final).astype(np.int64)
-    return percent
+    return np.where(np.isnan(final), NO_SURGE_PERCENT, final).astype(np.int64)
 
 
 def _clipped(values: Floats, low: Ints | int, high: Ints | int) -> Floats:

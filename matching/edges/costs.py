@@ -260,8 +260,7 @@ def _direct_rides_s(points: Points, later: Ints, trips: Floats) -> Floats:
         between = np.isin(later, dropoffs, invert=True)
         trips = trips + np.where(between, points.service_s[:, later] + points.stay_s[:, later], 0)
         trips = np.add.reduceat(trips, np.searchsorted(later, pickups), axis=1)
-    rides: Floats = points.stay_s[:, pickups] + trips + points.service_s[:, dropoffs]
-    return rides
+    return points.stay_s[:, pickups] + trips + points.service_s[:, dropoffs]
 
 
 def unmatched_cost(problem: Problem) -> Ints:

@@ -107,8 +107,7 @@ class Crowds:
     def cut_off(self) -> Ints:
         """Return the unmatched jobs and their competitors, except jobs whose search has found all couriers."""
         competing = self._jobs[self._competing[self._jobs]]
-        more: Ints = competing[self._search.may_have_more(competing)]
-        return more
+        return competing[self._search.may_have_more(competing)]
 
     def candidates(self) -> Pairs:
         """Return the first candidates of each job, and the couriers further away who are in the matching.

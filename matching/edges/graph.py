@@ -64,8 +64,7 @@ class Candidates:
     @property
     def job(self) -> Ints:
         """The first job of each edge, shape (E,). Most edges have only one."""
-        first: Ints = self.jobs[:, 0]
-        return first
+        return self.jobs[:, 0]
 
     def select(self, edges: Ints) -> Candidates:
         """Return some of the edges, without their routes. ``edges`` are ascending indices."""
@@ -93,8 +92,7 @@ class Candidates:
     def is_single(self, start: int = 0, stop: int | None = None) -> Bools:
         """Return which of the edges ``start`` to ``stop`` - 1 have one job."""
         jobs = self.jobs[start:stop]
-        is_single: Bools = jobs[:, 1] == MISSING if jobs.shape[1] > 1 else np.ones(len(jobs), bool)
-        return is_single
+        return jobs[:, 1] == MISSING if jobs.shape[1] > 1 else np.ones(len(jobs), bool)
 
 
 # --- Rows in groups
@@ -107,8 +105,7 @@ def first_of_each(count: int, group: Ints, *keys: Ints | Floats) -> Ints:
     """
     order = np.lexsort((*reversed(keys), group))
     sorted_group = group[order]
-    first: Ints = order[np.arange(order.size) - np.searchsorted(sorted_group, sorted_group) < count]
-    return first
+    return order[np.arange(order.size) - np.searchsorted(sorted_group, sorted_group) < count]
 
 
 def rank_in_group(group: Ints) -> Ints:
@@ -127,8 +124,7 @@ def rank_in_group(group: Ints) -> Ints:
 
 def distinct(numbers: Ints) -> list[int]:
     """Return the distinct values of small non-negative integers, ascending. Faster than ``np.unique``."""
-    values: list[int] = np.bincount(numbers).nonzero()[0].tolist()
-    return values
+    return np.bincount(numbers).nonzero()[0].tolist()
 
 
 # --- Eligible pairs

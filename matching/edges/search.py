@@ -226,8 +226,7 @@ class Search:
         """Return the jobs in search order: first the jobs that the last round truncated, then the oldest."""
         if jobs.size <= 1:
             return jobs
-        ordered: Ints = jobs[np.lexsort((-self.problem.jobs.age_s[jobs], self._priority[jobs]))]
-        return ordered
+        return jobs[np.lexsort((-self.problem.jobs.age_s[jobs], self._priority[jobs]))]
 
     def extend(self, jobs: Ints, wanted: int) -> None:
         """Search for ``wanted`` eligible couriers for each job, starting with the jobs that have none yet."""
@@ -252,8 +251,7 @@ class Search:
 
     def may_have_more(self, jobs: Ints) -> Bools:
         """Return which of the jobs may have more eligible couriers than ``pairs`` returns, shape (n,)."""
-        more: Bools = ~self._exhausted[jobs] | (self._eligible[jobs] > self.wanted[jobs])
-        return more
+        return ~self._exhausted[jobs] | (self._eligible[jobs] > self.wanted[jobs])
 
     def pairs(self, jobs: Ints | None = None) -> Pairs:
         """Return the ``wanted`` nearest eligible couriers of each job, for all jobs or some."""
@@ -337,8 +335,7 @@ class Search:
         )
 
     def _lacks(self, jobs: Ints) -> Bools:
-        lacks: Bools = (self._eligible[jobs] < self.wanted[jobs]) & ~self._exhausted[jobs]
-        return lacks
+        return (self._eligible[jobs] < self.wanted[jobs]) & ~self._exhausted[jobs]
 
     def _tree(self, number: int) -> CourierTree:
         if number not in self._trees:

@@ -138,8 +138,7 @@ class CapableCouriers:
         member = np.zeros((len(self.groups), self.couriers), bool)
         for number, couriers in enumerate(self.groups):
             member[number, couriers] = True
-        is_capable: Bools = member[self.group_of[job], courier]
-        return is_capable
+        return member[self.group_of[job], courier]
 
 
 def _jobs_with_equal_needs(filters: Sequence[CapabilityFilter], jobs: int) -> list[Ints]:

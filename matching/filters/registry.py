@@ -84,8 +84,7 @@ class Vehicle(CapabilityFilter):
         """Shape (profiles, jobs), or no rows if all couriers take the routes that price jobs by default."""
         if not self.couriers.profile.any():
             return np.ones((0, len(self.jobs)), bool)
-        has_route: Bools = np.isfinite(self.problem.rides().trip_s)
-        return has_route
+        return np.isfinite(self.problem.rides().trip_s)
 
 
 class Zone(CapabilityFilter):
@@ -235,8 +234,7 @@ class Destination(PairFilter):
         rows = np.flatnonzero(self._has_destination[courier])
         job, courier = job[rows], courier[rows]
         from_dropoff_s = self._onward_s(self.jobs.to_latitude[job], self.jobs.to_longitude[job], courier)
-        not_nearer: Ints = rows[from_dropoff_s >= self._from_here_s[courier]]
-        return not_nearer
+        return rows[from_dropoff_s >= self._from_here_s[courier]]
 
     @cached_property
     def _has_destination(self) -> Bools:

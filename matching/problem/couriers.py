@@ -142,8 +142,7 @@ class Couriers:
     @property
     def profiles(self) -> list[int]:
         """The profiles that occur, ascending."""
-        found: list[int] = np.flatnonzero(np.bincount(self.profile)).tolist()
-        return found
+        return np.flatnonzero(np.bincount(self.profile)).tolist()
 
     def __len__(self) -> int:
         return int(self.latitude.size)

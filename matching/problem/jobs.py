@@ -47,8 +47,7 @@ class JobStops:
         lengths = self.lengths
         if not lengths.size or lengths.max() == FEWEST_STOPS:
             return np.zeros(len(jobs), np.int64)
-        number: Ints = np.unique(lengths[jobs], axis=0, return_inverse=True)[1].reshape(-1)
-        return number
+        return np.unique(lengths[jobs], axis=0, return_inverse=True)[1].reshape(-1)
 
 
 @dataclass(frozen=True, slots=True)

@@ -91,8 +91,7 @@ def _jobs_of_week(jobs: Floats, seen: Floats, slots: Ints) -> Floats:
     week: Floats = np.outer((came.sum(axis=1) + PRIOR_JOBS) / (hours @ day + PRIOR_JOBS), day).ravel()
     week *= (_with_neighbours(came.ravel()) + PRIOR_JOBS) / (_with_neighbours(hours.ravel() * week) + PRIOR_JOBS)
     recent = _weights(LEVEL_HALF_LIFE)
-    expected: Floats = week * (recent @ jobs + PRIOR_JOBS) / (recent @ (seen * week[slots]) + PRIOR_JOBS)
-    return expected
+    return week * (recent @ jobs + PRIOR_JOBS) / (recent @ (seen * week[slots]) + PRIOR_JOBS)
 
 
 def _with_neighbours(week: Floats) -> Floats:

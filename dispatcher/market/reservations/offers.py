@@ -105,8 +105,7 @@ def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, bu
         reasons[index[courier_id]] = EligibilityFilter.RESERVED
     for courier_id in state.exclusions.get(job.job_id, ()):
         reasons[index[courier_id]] = EligibilityFilter.DECLINED
-    found: Ints = reasons[numbers]
-    return found
+    return reasons[numbers]
 
 
 def problem_of_reservation(

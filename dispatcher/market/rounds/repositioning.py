@@ -65,8 +65,7 @@ class AdviceProblem:
         """Return the travel time of each of k couriers (rows) to their place. ``places``: shape (k, 2)."""
         here = self.positions[couriers]
         _, seconds = self._travel.legs(here[:, 0], here[:, 1], places[:, 0], places[:, 1], self.time.timestamp())
-        paced: Floats = seconds * self._paces[couriers]
-        return paced
+        return seconds * self._paces[couriers]
 
 
 def towards_surge(problem: AdviceProblem) -> list[tuple[int, Point]]:

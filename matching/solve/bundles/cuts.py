@@ -46,8 +46,7 @@ class Cuts:
 
     def limits(self) -> Ints:
         """Return the right sides, shape (K,)."""
-        limits: Ints = np.diff(self.sets.indptr) * self.sixths // SIXTHS
-        return limits
+        return np.diff(self.sets.indptr) * self.sixths // SIXTHS
 
 
 def _rounded_down(counts: csr_array, sixths: Ints) -> csr_array:

@@ -64,8 +64,7 @@ def companions(problem: Problem) -> Ints:
     closest = np.argsort(distance, axis=1, kind="stable")[:, :COMPANIONS]
     row, place = np.nonzero(np.take_along_axis(distance, closest, axis=1) < np.inf)
     pairs = np.stack([row, near[row, closest[row, place]]], axis=1)
-    ascending: Ints = np.unique(np.sort(pairs, axis=1), axis=0).reshape(-1, 2)
-    return ascending
+    return np.unique(np.sort(pairs, axis=1), axis=0).reshape(-1, 2)
 
 
 def _with_near_pickups(problem: Problem) -> Ints:
@@ -87,8 +86,7 @@ def _with_near_pickups(problem: Problem) -> Ints:
         is_near = np.linalg.norm(pickups[similar] - pickups[crowded, None], axis=-1) <= radius
         near[crowded] = np.where(is_near, similar, count)
     near[(near == count) | (near == np.arange(count)[:, None])] = MISSING
-    ascending: Ints = np.sort(near, axis=1)
-    return ascending
+    return np.sort(near, axis=1)
 
 
 def _with_one_more_job(bundles: Ints, pairs: Ints, gain: Ints) -> Ints:

@@ -172,8 +172,7 @@ class Relaxation:
 
     def _reduced_cost(self, dual: Floats) -> Floats:
         self.budget.count(PRICING_ENTRY_WORK * self.rows().nnz)
-        reduced_cost: Floats = self.rows().T @ dual - self.columns.saved
-        return reduced_cost
+        return self.rows().T @ dual - self.columns.saved
 
     def _attractive(self, is_missing: Bools, reduced_cost: Floats, dual: Floats) -> Ints:
         """Return the missing columns that the solver should get next."""

@@ -56,8 +56,7 @@ class Smoothing:
 
     def reduced_cost(self) -> Floats:
         """Return the prices of each column's jobs and courier, less what it saves, shape (E,)."""
-        reduced_cost: Floats = self._matrix @ self.price - self.saved
-        return reduced_cost
+        return self._matrix @ self.price - self.saved
 
     def descend(self, widths: tuple[float, ...], budget: DeterministicTime) -> None:
         """Improve the prices at each of the widths. With little ``budget``, each level takes fewer steps."""

@@ -298,8 +298,7 @@ class RouteCosts:
         last, courier = last[rows], courier[rows]
         reserved = couriers.reserved_latitude[courier], couriers.reserved_longitude[courier]
         _, onward_s = self.problem.legs(courier, nodes.to_latitude[last], nodes.to_longitude[last], *reserved)
-        late: Ints = rows[end_s[rows] + onward_s > couriers.reserved_in_s[courier]]
-        return late
+        return rows[end_s[rows] + onward_s > couriers.reserved_in_s[courier]]
 
     # --- Insertion
 

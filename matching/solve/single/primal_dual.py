@@ -124,8 +124,7 @@ class _Matching:
 def _by_courier(courier: Ints) -> Ints:
     """Return the indices that sort the edges by courier. SciPy's transposition does this in linear time."""
     one_in_each_row = csr_array((np.ones(courier.size, bool), courier, np.arange(courier.size + 1)))
-    order: Ints = one_in_each_row.tocsc().indices.astype(np.int64)
-    return order
+    return one_in_each_row.tocsc().indices.astype(np.int64)
 
 
 def _flow_where_reachable(tails: Ints, heads: Ints, source: int, sink: int) -> Bools:
