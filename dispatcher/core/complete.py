@@ -54,7 +54,7 @@ def known(table: Keyed, existing: Collection[Any], what: str) -> Keyed:
     return complete(table, existing, what, without=set(existing) - set(table))
 
 
-def check_same_members(kind: type[Enum], contract: type[int], without: Collection[str] = ()) -> None:
+def check_same_members(kind: type[Enum], contract: Any, without: Collection[str] = ()) -> None:
     """Check that an Enum has the same members as a protobuf enum, except the unspecified value.
 
     ``without``: names, without the enum's prefix, that need no member. An IntEnum must also have the numbers of the
