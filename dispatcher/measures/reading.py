@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import numpy as np
 
 from dispatcher.core.times import HOUR_US
-from dispatcher.measures.measures import Measures
+from dispatcher.measures.measures import Accumulator, Measures
 from dispatcher.measures.records.couriers import WAITING, Score
 from dispatcher.measures.records.records import Records
 from geo.units import Bools
@@ -18,7 +18,6 @@ from geo.units import Bools
 SMALLEST_GROUP = 10
 
 Value = TypeVar("Value")
-Accumulator = TypeVar("Accumulator")
 
 _STATISTICS: list[Callable[[Population], Any]] = []
 

@@ -198,16 +198,12 @@ def top_up(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> t
     return None if line is None else _from_platform(COURIER, courier_id, currency, line)
 
 
-def adjustment(courier_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
-    """Return the postings that compensate a courier, or None for 0."""
+def adjustment(
+    account: types_pb.Account, holder_id: str, currency: str, amount: int, why: Reason
+) -> types_pb.Postings | None:
+    """Return the postings that compensate a courier or a client, or None for 0."""
     line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, why=why)
-    return _from_platform(COURIER, courier_id, currency, line) if amount else None
-
-
-def refund(client_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
-    """Return the postings that compensate a client, or None for 0."""
-    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, why=why)
-    return _from_platform(CLIENT, client_id, currency, line) if amount else None
+    return _from_platform(account, holder_id, currency, line) if amount else None
 
 
 def refundable(job: job_pb.Job) -> int:

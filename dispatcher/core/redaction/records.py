@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from typing import TypeVar
 
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
@@ -12,7 +11,7 @@ from google.protobuf.message import Message
 from dispatcher.core.complete import complete
 from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, reader
 from dispatcher.core.ids import SEPARATOR, erased_call_key
-from dispatcher.core.messages import descriptor_of, fields_below, parts
+from dispatcher.core.messages import Record, descriptor_of, fields_below, parts
 from dispatcher.core.redaction.people import NAMES_PEOPLE, Erased
 from dispatcher.core.redaction.texts import remove_texts
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -96,8 +95,6 @@ def _subject_is_person(event: events_pb.Event) -> bool:
 
 # The operator of a market's first policy and zones is not a person. The opening events end at this sequence.
 OPENING_OPERATOR, LAST_OPENING_SEQUENCE = "opening", 3
-
-Record = TypeVar("Record", bound=Message)
 
 
 def redacted(record: Record, erased: Erased) -> Record:

@@ -7,19 +7,14 @@ belongs to a pseudonym. Positions and times stay: people can still be identified
 from __future__ import annotations
 
 import hashlib
-from typing import TypeVar
-
-from google.protobuf.message import Message
 
 from dispatcher.core import reasons
 from dispatcher.core.ids import SEPARATOR
-from dispatcher.core.messages import parts
+from dispatcher.core.messages import Record, parts
 from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE
 from dispatcher.languages.reasons import write_sentence
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import types_pb2 as types_pb
-
-Record = TypeVar("Record", bound=Message)
 
 # Fields with texts that people wrote.
 TEXT_FIELDS = HOLDS_WORDS | {"excluded_because"}

@@ -128,7 +128,9 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
         context,
         pb.INTERVENTION_KIND_ADJUST_PAY,
         request,
-        ledger.adjustment(courier.courier_id, state.policy.currency_code, adjustment.minor_units, Reason(code=code)),
+        ledger.adjustment(
+            ledger.COURIER, courier.courier_id, state.policy.currency_code, adjustment.minor_units, Reason(code=code)
+        ),
         courier_id=courier.courier_id,
         job_ids=[adjustment.job_id] if adjustment.job_id else [],
         corrected_decision_id=adjustment.corrected_decision_id,

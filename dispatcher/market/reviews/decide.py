@@ -218,9 +218,11 @@ def _end_review(
 
 
 def _compensation(state: MarketState, review: pb.Review) -> types_pb.Postings | None:
-    book = ledger.adjustment if review.subject_id in state.courier_index else ledger.refund
+    account = ledger.COURIER if review.subject_id in state.courier_index else ledger.CLIENT
     why = reason(types_pb.REASON_CODE_REVIEW_COMPENSATION, Value(name=review.review_id))
-    return book(review.subject_id, state.policy.currency_code, review.compensation_minor_units, why)
+    return ledger.adjustment(
+        account, review.subject_id, state.policy.currency_code, review.compensation_minor_units, why
+    )
 
 
 def _draft_consequences(
