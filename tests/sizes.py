@@ -27,6 +27,9 @@ class Size:
         return full if self.is_full else small
 
 
+FULL = Size(is_full=True)
+
+
 def full_only(*cases: Any) -> list[Any]:
     """Return cases for ``parametrize`` that only a full run has. A tuple holds the arguments of one case."""
     return [pytest.param(*(case if type(case) is tuple else [case]), marks=pytest.mark.full) for case in cases]

@@ -11,7 +11,6 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 WORDS = tomllib.loads(Path(__file__).with_name("words.toml").read_text("utf-8"))
 RETIRED = {re.compile(rf"(?<![a-z])(?:{word})(?![a-z])"): word for word in WORDS["retired"]}
-# One search for all words is much faster than one search for each.
 ANY_RETIRED = re.compile(rf"(?<![a-z])(?:{'|'.join(WORDS['retired'])})(?![a-z])")
 ALLOWED = re.compile("|".join(re.escape(phrase.lower()) for phrase in WORDS["allowed"]))
 # Files that list retired words on purpose.
@@ -35,11 +34,13 @@ def tracked_texts() -> Iterator[tuple[str, str]]:
 def retired(text: str) -> Iterator[str]:
     """Yield each retired word of a text, with its line."""
     text = text.lower()
-    if not ANY_RETIRED.search(text):
+    # A search that begins with a letter is much faster than one that looks behind.
+    present = {pattern: word for pattern, word in RETIRED.items() if re.search(word, text) and pattern.search(text)}
+    if not present:
         return
     for number, line in enumerate(text.splitlines(), start=1):
         plain = ALLOWED.sub("", line)
-        for pattern, word in RETIRED.items():
+        for pattern, word in present.items():
             if found := pattern.search(plain):
                 yield f"{number}: {found[0]!r}, write {WORDS['retired'][word]!r}"
 

@@ -40,6 +40,7 @@ def test_a_page_has_the_tables_of_its_recorded_replays(name: str) -> None:
         assert table.markdown() in page
 
 
+@pytest.mark.full
 def test_the_command_writes_tables_a_figure_and_repeatable_rows(tmp_path: Path) -> None:
     name = "wild-goose-chase"
     ended = CliRunner().invoke(APP, [name, "--out", str(tmp_path), "--seeds", "2", "--minutes", "1"])

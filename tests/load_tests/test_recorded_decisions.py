@@ -10,16 +10,14 @@ from tests.load_tests import recorded_decisions
 from tests.load_tests.recorded_days import MISSING, REAL
 from tests.sizes import full_only
 
-SHORTEST = ("generated day, plain, fixed", "generated Cargo instance, cargo-pooled")
+SMALL = "generated day, plain, fixed"
 
 
 def test_every_replay_has_a_record() -> None:
     assert list(recorded_decisions.recorded()) == recorded_decisions.names()
 
 
-@pytest.mark.parametrize(
-    "name", [*SHORTEST, *full_only(*(name for name in recorded_decisions.names() if name not in SHORTEST))]
-)
+@pytest.mark.parametrize("name", [SMALL, *full_only(*(name for name in recorded_decisions.names() if name != SMALL))])
 def test_a_replay_makes_the_recorded_decisions(name: str, tmp_path: Path) -> None:
     if recorded_decisions.needs_instances(name) and not REAL.is_dir():
         pytest.skip(MISSING)

@@ -4,21 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cache
+from unittest import mock
 
 from dispatcher.core.messages import copied
 from dispatcher.log.verification import LogChecker
 from gig.v1.events_pb2 import Event
+from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
+from tests.sizes import FULL, Size
+
+
+def log_of(market: BusyMarket, size: Size) -> list[Event]:
+    """Run a market and return its log. Rounds take most of the time, so a small run has fewer of them."""
+    with mock.patch.object(busy_market, "ROUND_S", size(10.0, busy_market.ROUND_S)):
+        return market.run()
 
 
 @cache
-def _simulated() -> list[Event]:
-    return BusyMarket(couriers=12, jobs_an_hour=80, hours=1.5).run()
+def _simulated(size: Size) -> list[Event]:
+    return log_of(BusyMarket(couriers=12, jobs_an_hour=80, hours=1.5), size)
 
 
-def busy_events() -> list[Event]:
+def busy_events(size: Size = FULL) -> list[Event]:
     """Return a copy of the log: several hundred events of all common kinds."""
-    return [copied(event) for event in _simulated()]
+    return [copied(event) for event in _simulated(size)]
 
 
 def violations(events: Iterable[Event]) -> list[str]:

@@ -21,6 +21,8 @@ from dispatcher.money.tariffs import BASIS_POINTS
 from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.methods.writes import random_id
+from tests.sizes import Size
+from tests.support.logs import log_of
 
 MADE = frozenset(("offer_id", "nudge_id", "review_id", "decision_id", "price_decision_id", "surge_decision_id")) | {
     "not_offered_decision_id"
@@ -36,13 +38,13 @@ class Named(BusyMarket):
 
 
 @cache
-def busy(secret: bytes) -> tuple[Event, ...]:
+def busy(secret: bytes, size: Size) -> tuple[Event, ...]:
     """Return a part of a day that is the same for each secret, except for the ids. No review gets a second opinion."""
     with (
         mock.patch.object(busy_market, "SECRET", secret),
         mock.patch.object(procedure, "_draw_basis_points", return_value=BASIS_POINTS),
     ):
-        return tuple(Named(couriers=20, jobs_an_hour=400, hours=0.7).run())
+        return tuple(log_of(Named(couriers=20, jobs_an_hour=400, hours=0.7), size))
 
 
 def made_ids(record: Message) -> Iterator[tuple[str, str]]:
@@ -65,8 +67,8 @@ def all_ids(events: tuple[Event, ...]) -> dict[str, set[str]]:
     return found
 
 
-def test_every_id_consists_of_the_market_and_a_token() -> None:
-    found = all_ids(busy(b"one"))
+def test_every_id_consists_of_the_market_and_a_token(size: Size) -> None:
+    found = all_ids(busy(b"one", size))
     assert MADE - {"review_id"} <= set(found) <= MADE
     for value in set[str]().union(*found.values()):
         assert value.rpartition("-")[0] == "busy"
@@ -74,9 +76,9 @@ def test_every_id_consists_of_the_market_and_a_token() -> None:
     assert TOKEN.fullmatch(random_id("busy").removeprefix("busy-"))
 
 
-def test_no_id_reveals_its_time_or_its_subject() -> None:
+def test_no_id_reveals_its_time_or_its_subject(size: Size) -> None:
     """Consecutive tokens look random: about as many rise as fall, and none starts like another."""
-    found = dict.fromkeys(value for event in busy(b"one") for _, value in made_ids(event))
+    found = dict.fromkeys(value for event in busy(b"one", size) for _, value in made_ids(event))
     tokens = [value.rpartition("-")[2] for value in found]
     assert len(tokens) > 300
     rising = sum(one < other for one, other in itertools.pairwise(tokens))
@@ -98,9 +100,9 @@ def shared(one: str, other: str) -> str:
     return "".join(a for a, _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=True)))
 
 
-def test_only_the_ids_depend_on_the_secret() -> None:
+def test_only_the_ids_depend_on_the_secret(size: Size) -> None:
     """The decisions of the market and their order do not follow from ids."""
-    one, other = busy(b"one"), busy(b"other")
+    one, other = busy(b"one", size), busy(b"other", size)
     ids = [set[str]().union(*all_ids(events).values()) for events in (one, other)]
     assert not ids[0] & ids[1]
     assert len(one) == len(other)

@@ -145,6 +145,7 @@ def test_an_invalid_time_is_refused_with_its_field(request_type, path) -> None:
     assert name_of(path) not in dict(violations_of(message_with(request_type, path, Timestamp(seconds=1_500_000_000))))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("request_type", "path"), SPANS, ids=ids_of(SPANS))
 def test_an_invalid_duration_is_refused_with_its_field(request_type, path) -> None:
     for value in IMPOSSIBLE_SPANS:
@@ -168,6 +169,7 @@ HIDDEN = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("request_type", "path"), TEXTS, ids=ids_of(TEXTS))
 def test_a_text_with_control_characters_is_refused_with_its_field(request_type, path, size) -> None:
     refused = HIDDEN if path[-1].name in MULTILINE else [*HIDDEN, "\n", "\t", "\r"]
@@ -189,6 +191,7 @@ IDS = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("request_type", "path"), IDS, ids=ids_of(IDS))
 def test_a_pattern_applies_to_the_whole_text(request_type, path) -> None:
     for text in ("abc\n", "USD\n", "2026-11-25\n", "\nabc", "abc\nabc"):

@@ -36,6 +36,7 @@ from services.worker.recovery.restoring import restore
 from tests.sizes import Size, costly, full_only
 from tests.support.hosting import market_host
 from tests.support.kit import Bench
+from tests.support.logs import log_of
 
 _numbers = itertools.count()
 
@@ -45,7 +46,7 @@ def log(size: Size) -> list[events_pb.Event]:
     """Return the log of a market in which most couriers go offline, and some of them come back."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(busy_market, "LEAVES", 0.8)
-        return BusyMarket(12, 80.0, size(1.1, 1.5)).run()
+        return log_of(BusyMarket(12, 80.0, size(1.1, 1.5)), size)
 
 
 def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:

@@ -14,6 +14,7 @@ from dispatcher.log.files import LogFileError, read_log, write_log
 from dispatcher.log.store import LogStore
 from dispatcher.log.upgrading import in_present_form, upgrade_log
 from gig.v1.events_pb2 import Event
+from tests.sizes import Size
 from tests.support.hosting import market_host
 from tests.support.kit import Bench
 from tests.support.logs import busy_events
@@ -45,8 +46,8 @@ async def stored(pool: asyncpg.Pool, market_id: str, events: list[Event]) -> Log
     return store
 
 
-def test_events_of_the_present_form_stay_as_they_are() -> None:
-    events = busy_events()
+def test_events_of_the_present_form_stay_as_they_are(size: Size) -> None:
+    events = busy_events(size)
     assert [convert(copied(event)) for event in events] == events
 
 

@@ -52,6 +52,7 @@ def test_each_model_has_smaller_errors_than_the_simpler_one() -> None:
     assert hourly.speeds_mps[8] == pytest.approx(hourly.speeds_mps[12] / 2, rel=0.15)
 
 
+@pytest.mark.full
 def test_a_tenth_of_impossible_trips_hardly_changes_the_fit() -> None:
     honest = city(3_000)
     rows = np.arange(0, 3_000, 10)

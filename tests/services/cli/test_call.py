@@ -13,6 +13,7 @@ from dispatcher import policy
 from services.calls.contract import METHODS
 from services.cli.failures import FAILED, USAGE
 from services.cli.main import app
+from tests.sizes import Size
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE
 from tests.support.signing import WALLET
@@ -44,8 +45,8 @@ def test_without_arguments_every_method_is_listed() -> None:
     assert [line.split()[0] for line in offline().stdout.splitlines()] == sorted(METHODS)
 
 
-def test_every_method_is_described_with_all_its_fields() -> None:
-    for path, method in METHODS.items():
+def test_every_method_is_described_with_all_its_fields(size: Size) -> None:
+    for path, method in list(METHODS.items())[:: size(4, 1)]:
         lines = offline(path, "--describe").stdout.splitlines()
         assert {field.name for field in method.input_type.fields} <= {line.partition(":")[0] for line in lines}
 

@@ -15,6 +15,7 @@ from dispatcher.measures import CATALOGUE
 from dispatcher.measures.report import page
 from gig.v1 import events_pb2 as events_pb
 from services.cli.main import app
+from tests.sizes import Size
 from tests.support.logs import busy_events
 
 ROOT = Path(__file__).parents[3]
@@ -25,9 +26,9 @@ def gig(*arguments: str) -> Result:
 
 
 @pytest.fixture(scope="module")
-def log_file(tmp_path_factory) -> Path:
+def log_file(tmp_path_factory, size: Size) -> Path:
     path = tmp_path_factory.mktemp("busy") / "day.log.gz"
-    write_log(path, busy_events())
+    write_log(path, busy_events(size))
     return path
 
 

@@ -18,15 +18,17 @@ from load_tests.research.simulation.busy_market import BusyMarket
 from services.reports.evidence import Collector
 from services.reports.report import Report, report_of
 from services.reports.request import Kind, Request
+from tests.sizes import Size
 from tests.support.kit import Bench
+from tests.support.logs import log_of
 
 PARIS = ZoneInfo("Europe/Paris")
 
 
 @cache
-def busy_log() -> list[Event]:
+def busy_log(size: Size) -> list[Event]:
     """Return a log with 24 couriers, contests and a change of policy. Do not change it."""
-    return BusyMarket(couriers=24, jobs_an_hour=110, hours=1.5, seed=6).run()
+    return log_of(BusyMarket(couriers=24, jobs_an_hour=110, hours=1.5, seed=size(7, 6)), size)
 
 
 def report(log: Iterable[Event], kind: Kind = Kind.EVALUATION, **request: Any) -> Report:

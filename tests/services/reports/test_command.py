@@ -16,7 +16,7 @@ from services.cli.main import app
 from services.reports.files import differences, file_of, stamped
 from services.reports.request import Kind
 from tests.services.reports.markets import Calendar, busy_log, report
-from tests.sizes import full_only
+from tests.sizes import Size, full_only
 from tests.support.translations import ENGLISH_WORDS
 
 
@@ -25,9 +25,9 @@ def gig(*arguments: object) -> Result:
 
 
 @pytest.fixture(scope="module")
-def log(tmp_path_factory) -> Path:
+def log(tmp_path_factory, size: Size) -> Path:
     path = tmp_path_factory.mktemp("reports") / "day.log"
-    write_log(path, busy_log())
+    write_log(path, busy_log(size))
     return path
 
 
@@ -53,8 +53,8 @@ def leaves(data: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
 
 
 @pytest.mark.parametrize("kind", Kind)
-def test_every_changed_value_is_named(kind: Kind) -> None:
-    actual = report(busy_log(), kind)
+def test_every_changed_value_is_named(kind: Kind, size: Size) -> None:
+    actual = report(busy_log(size), kind)
     data = json.loads(file_of(actual, "json", "en"))
     paths = [path for path in leaves(data) if path != ("stamp",)]
     for *parents, key in paths:
@@ -66,16 +66,18 @@ def test_every_changed_value_is_named(kind: Kind) -> None:
     assert [line.partition(": ")[0] for line in found] == [".".join(map(str, path)) for path in paths]
 
 
-def test_a_report_verifies_on_a_log_that_has_grown_but_not_on_a_shorter_one(log: Path, tmp_path: Path) -> None:
-    write_log(tmp_path / "short.log", busy_log()[:500])
+def test_a_report_verifies_on_a_log_that_has_grown_but_not_on_a_shorter_one(
+    log: Path, tmp_path: Path, size: Size
+) -> None:
+    write_log(tmp_path / "short.log", busy_log(size)[:500])
     for name, source in (("early", tmp_path / "short.log"), ("late", log)):
         (tmp_path / name).write_text(gig("evaluation", source, "--json").stdout, "utf-8")
     assert json.loads(gig("verify", tmp_path / "early", log, "--json").stdout)["ok"]
     assert "but the log has 500" in gig("verify", tmp_path / "late", tmp_path / "short.log").stderr
 
 
-def test_only_the_reader_and_never_the_file_can_exclude_the_text_from_the_comparison() -> None:
-    actual = report(busy_log())
+def test_only_the_reader_and_never_the_file_can_exclude_the_text_from_the_comparison(size: Size) -> None:
+    actual = report(busy_log(size))
     old = file_of(replace(actual, version="0.1"), "json", "en").replace(b"Summary", b"Overview")
     assert len(differences(stamped(old), actual)) == 1
     assert differences(stamped(old), actual, figures_only=True) == []
@@ -86,8 +88,8 @@ def test_only_the_reader_and_never_the_file_can_exclude_the_text_from_the_compar
 @pytest.mark.sampled
 @pytest.mark.parametrize("language", ["fr", "de"])
 @pytest.mark.parametrize("kind", Kind)
-def test_a_translated_document_has_no_english(kind: Kind, language: str) -> None:
-    for events in (busy_log(), Calendar().log):
+def test_a_translated_document_has_no_english(kind: Kind, language: str, size: Size) -> None:
+    for events in (busy_log(size), Calendar().log):
         sections = json.loads(file_of(report(events, kind), "json", language))["text"]
         for section in sections:
             # The parameters of a policy keep the names that they have in its file.

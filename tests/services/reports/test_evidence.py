@@ -25,7 +25,7 @@ from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.reports.files import file_of
 from services.reports.request import Kind, Status
 from tests.services.reports.markets import PARIS, Calendar, busy_log, report
-from tests.sizes import costly
+from tests.sizes import Size, costly
 from tests.support.market.operations import restrict
 
 FIRST = date(2023, 11, 15)
@@ -122,9 +122,9 @@ def test_a_change_of_the_time_zone_loses_no_work(zone: str) -> None:
     assert (figures.total.online_hours, figures.working_days, len(figures.changes)) == (14, 1, 1)
 
 
-def test_the_figures_of_a_whole_log_agree_with_the_ledger_and_the_measures() -> None:
-    figures, (ledger, _) = report(busy_log()).figures, check_ledger(busy_log())
-    measures = {one["slug"]: one["value"] for one in as_data(reading_of(busy_log()))["measures"]}
+def test_the_figures_of_a_whole_log_agree_with_the_ledger_and_the_measures(size: Size) -> None:
+    figures, (ledger, _) = report(busy_log(size)).figures, check_ledger(busy_log(size))
+    measures = {one["slug"]: one["value"] for one in as_data(reading_of(busy_log(size)))["measures"]}
     income = sum(figures.counts["pay"].values())
     assert income == ledger.accounts["courier"] == pytest.approx(figures.total.mean_income * figures.total.people)
     assert figures.take_rate == measures["take_rate"]["all"]
@@ -137,9 +137,9 @@ def test_the_figures_of_a_whole_log_agree_with_the_ledger_and_the_measures() -> 
     assert {path.rpartition(".")[2] for path, _, _ in change.parameters} >= {"base", "per_minute"}
 
 
-def test_each_contest_counts_with_its_outcome_and_its_time() -> None:
-    decided = [event.review_decided.review for event in busy_log() if event.review_decided.review.kind == CONTEST]
-    counts = report(busy_log()).figures.counts
+def test_each_contest_counts_with_its_outcome_and_its_time(size: Size) -> None:
+    decided = [event.review_decided.review for event in busy_log(size) if event.review_decided.review.kind == CONTEST]
+    counts = report(busy_log(size)).figures.counts
     assert counts["contests"] == {"score/opened": len(decided), "score/upheld": len(decided)}
     assert counts["replies"] == {"us": sum(micros(one.decide_time) - micros(one.open_time) for one in decided)}
 
@@ -157,8 +157,8 @@ def test_only_the_sanctions_of_couriers_count() -> None:
 
 @costly()
 @given(data=st.data(), share=st.floats(0, 1), gone=st.booleans(), kind=st.sampled_from(Kind))
-def test_erasure_and_retention_change_neither_the_hash_nor_a_figure(data, share, gone, kind) -> None:
-    log = [copied(event) for event in busy_log()]
+def test_erasure_and_retention_change_neither_the_hash_nor_a_figure(data, share, gone, kind, size: Size) -> None:
+    log = [copied(event) for event in busy_log(size)]
     numbers = {one.courier_id: one.courier_number for event in log if (one := event.courier_online).courier_id}
     jobs = {
         event.job_placed.job.job_id: event.job_placed.job.client_id for event in log if event.HasField("job_placed")
@@ -171,15 +171,15 @@ def test_erasure_and_retention_change_neither_the_hash_nor_a_figure(data, share,
     for number, person_id in enumerate(people):
         own = frozenset(job_id for job_id, client_id in jobs.items() if client_id == person_id)
         log = [redacted(event, Erased(person_id, f"erased-{number:016x}", own)) for event in log]
-    assert log != busy_log()
-    assert file_of(report(log, kind), "json", "en") == file_of(report(busy_log(), kind), "json", "en")
+    assert log != busy_log(size)
+    assert file_of(report(log, kind), "json", "en") == file_of(report(busy_log(size), kind), "json", "en")
 
 
-def test_one_cent_more_pay_changes_the_hash() -> None:
-    log = [copied(event) for event in busy_log()]
+def test_one_cent_more_pay_changes_the_hash(size: Size) -> None:
+    log = [copied(event) for event in busy_log(size)]
     completed = next(event.job_completed for event in log if event.HasField("job_completed"))
     next(leg for leg in completed.postings.legs if leg.account == types_pb.ACCOUNT_COURIER).minor_units += 1
-    assert report(log).evidence.digest() != report(busy_log()).evidence.digest()
+    assert report(log).evidence.digest() != report(busy_log(size)).evidence.digest()
 
 
 def test_later_work_leaves_the_hash_of_a_closed_period_unchanged() -> None:

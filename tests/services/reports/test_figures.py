@@ -21,7 +21,7 @@ from services.reports.figures import pooled
 from services.reports.files import file_of
 from services.reports.request import Kind
 from tests.services.reports.markets import Calendar, busy_log, report
-from tests.sizes import costly
+from tests.sizes import Size, costly
 from tests.support.kit import intervention, north
 
 
@@ -68,8 +68,8 @@ def test_a_public_document_describes_no_group_of_fewer_than_ten(crews) -> None:
         assert b"rider-" not in content
 
 
-def test_only_the_operator_reads_the_outcomes_and_times_of_a_few_contests_and_reviewers() -> None:
-    full, public = (report(busy_log(), public=public).figures for public in (False, True))
+def test_only_the_operator_reads_the_outcomes_and_times_of_a_few_contests_and_reviewers(size: Size) -> None:
+    full, public = (report(busy_log(size), public=public).figures for public in (False, True))
     assert full.counts["replies"]["us"]
     assert (full.withheld, public.withheld, public.counts["replies"]) == ([], ["replies", "reviews"], {})
     assert public.counts["contests"] == {"score/opened": full.counts["contests"]["score/opened"]}

@@ -30,6 +30,7 @@ from gig.v1.job_service_pb2 import CancelJobRequest
 from matching.filters import plan_check
 from matching.filters.checks import Constraint
 from matching.filters.registry import FILTERS, Capacity
+from tests.sizes import Size
 from tests.support.kit import Bench
 from tests.support.logs import busy_events
 from tests.support.translations import check_translated
@@ -94,15 +95,16 @@ def test_each_constraint_of_a_plan_has_a_reason_with_its_sentence() -> None:
     assert codes == {f"breaks_{name}" for name, _text in constraints}
 
 
-def test_the_log_holds_reasons_and_readers_get_only_their_sentences() -> None:
-    log = busy_events()
+def test_the_log_holds_reasons_and_readers_get_only_their_sentences(size: Size) -> None:
+    log = busy_events(size)
+    worded = [with_sentences(event) for event in log]
     for kind in (types_pb.PriceLine, types_pb.Posting):
         logged = [one for event in log for one in contained(event, kind) if why_of(one)]
-        shown = [one for event in log for one in contained(with_sentences(event), kind) if why_of(one)]
+        shown = [one for event in worded for one in contained(event, kind) if why_of(one)]
         assert logged
         assert not any(one.rule for one in logged)
         assert [one.rule for one in shown] == [sentence(one.why) for one in logged]
-    assert not any(list(contained(with_sentences(event), types_pb.Reason)) for event in log)
+    assert not any(list(contained(event, types_pb.Reason)) for event in worded)
 
 
 def test_what_a_reviewer_wrote_stays_as_it_is() -> None:

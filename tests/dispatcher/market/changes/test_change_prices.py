@@ -93,6 +93,7 @@ def test_an_operator_pays_for_an_edit_as_a_client_does(stage, metres, is_pickup,
     assert by_operator(bench, kind, north(up, east)) == (min(fare, asked[0]), max(pay, asked[1]))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("stage", "kind"), [("waiting", PICKUP), ("en route", PICKUP), ("en route", DROPOFF), ("picked up", DROPOFF)]
 )

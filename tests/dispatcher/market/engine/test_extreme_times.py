@@ -85,6 +85,7 @@ def _live_on(bench: Bench) -> None:
     assert again.snapshot() == bench.market.snapshot()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", POLICIES)
 @given(data=st.data())
 @costly()

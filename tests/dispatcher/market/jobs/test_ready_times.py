@@ -125,6 +125,7 @@ def test_the_platform_pays_a_courier_who_waits_for_its_estimate(waits_s: int, cl
     check(bench)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", [{}, {"pickup_after": timestamp(START + 600 * SECOND)}])
 @pytest.mark.parametrize("in_s", [None, 900])
 @pytest.mark.parametrize(("by", "role"), [("ann", "client"), ("shop", "vendor"), ("olu", "operator")])

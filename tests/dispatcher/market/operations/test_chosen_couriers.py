@@ -34,6 +34,7 @@ def asked(bench: Bench) -> set[str]:
     return {offer.courier_id for offer in queries.offers(bench.market).values()}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("offers", ["", 'reoffer_after = "0s"', "wave_size = 2"])
 @pytest.mark.parametrize("how", ["open offer", "accepted", "other declines offer", "other declines job", "reserved"])
 def test_an_unassigned_job_is_not_offered_straight_back(how, offers) -> None:
@@ -80,6 +81,7 @@ def test_the_only_courier_gets_an_unassigned_job_again_after_the_wait() -> None:
         bench.wait(1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("chosen", [policy.load("plain"), policy.load("shared"), scheduling()], ids=range(3))
 @pytest.mark.parametrize("mode", [OFFER, AGREED])
 @pytest.mark.parametrize(("in_s", "offline"), [(40 * MINUTE, False), (3 * HOUR, True), (6 * 24 * HOUR, True)])

@@ -52,6 +52,7 @@ def retry(bench: Bench, job: job_pb2.Job, delay_s: int = 0) -> None:
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("preset", ["plain", "shared"])
 @pytest.mark.parametrize("after_s", [HOUR - 60, 2 * HOUR])
 @pytest.mark.parametrize("name", SPECS)

@@ -17,7 +17,7 @@ from dispatcher.market.state.rounds import Exclusion, next_exclusion, wait_us
 from dispatcher.policy import document
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
-from tests.sizes import costly, full_only
+from tests.sizes import Size, costly, full_only
 from tests.support.kit import HERE, Bench
 
 COURIERS = ("bo", "cy", "di")
@@ -102,11 +102,11 @@ def test_the_time_between_offers_of_a_job_to_a_courier_is_the_published_wait(rul
 
 
 @pytest.mark.parametrize("reoffer_after", [None, *full_only(0.0, 1.0, 2.0, 5.0)])
-def test_three_couriers_who_all_decline_get_few_offers(reoffer_after) -> None:
+def test_three_couriers_who_all_decline_get_few_offers(reoffer_after, size: Size) -> None:
     """Without growth, they would get 21 offers in 40 s."""
     found = Decliners(offers(reoffer_after)).turned_down(40)
     assert all(len(times) <= 4 for times in found.values())
-    later = Decliners(offers(reoffer_after)).turned_down(1_000)
+    later = Decliners(offers(reoffer_after)).turned_down(size(300, 1_000))
     assert all(len(times) <= 9 for times in later.values())
 
 

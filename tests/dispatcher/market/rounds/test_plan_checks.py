@@ -71,6 +71,7 @@ MEANWHILE: dict[str, tuple[Callable[[Bench], object], str]] = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", MEANWHILE)
 def test_an_offer_is_accepted_if_it_still_works_and_else_withdrawn_at_no_cost(name: str) -> None:
     bench, (happen, expected) = holding(), MEANWHILE[name]

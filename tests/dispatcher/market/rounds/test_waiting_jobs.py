@@ -60,6 +60,7 @@ def test_a_job_waits_for_a_round_however_short_its_wait_and_long_the_batch_windo
     assert market.offers == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("waits", [False, True], ids=["offers at once", "offers when the courier must leave"])
 @pytest.mark.parametrize("max_wait_s", [SHORTEST_WAIT_S, 1200])
 @pytest.mark.parametrize("lead_s", [600, *full_only(0, 3600)])

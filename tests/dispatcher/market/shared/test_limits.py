@@ -163,6 +163,7 @@ def test_a_courier_who_is_offline_only_during_ticks_remains_supply() -> None:
 # --- Rounds
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("preset", ["plain", "greedy", "shared"])
 @pytest.mark.parametrize("couriers", [3, 10])
 def test_a_client_who_replaces_cancelled_jobs_pays_and_keeps_nobody_waiting(preset: str, couriers: int) -> None:

@@ -27,6 +27,7 @@ def rides() -> Bench:
     return bench
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("probability", [0.7, 0.9])
 def test_promises_hold_as_published_through_a_rush_and_a_slow_place_is_learned(probability: float) -> None:
     rng, arrivals, slow = np.random.default_rng(1), Arrivals(), north(2000)
@@ -79,6 +80,7 @@ def test_the_hit_rate_counts_the_promise_of_the_market_and_not_the_deadline_of_t
     assert promise_hit_rate(reading_of(bench.log)) == {"hit rate": 0.5, "published rate": 0.9, "jobs": 2}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sharing", [{}, {"jobs_per_offer": 2}, {"under_way": True}])
 def test_punctual_rides_shorten_the_promise_but_leave_time_for_pooling(sharing: dict[str, int]) -> None:
     chosen = policy.load("rides")

@@ -119,6 +119,7 @@ def test_there_is_no_courier_before_the_acceptance_and_after_the_job() -> None:
     assert street.seen() is None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("every_m", [100, 700])
 @pytest.mark.parametrize(
     "route",

@@ -26,6 +26,7 @@ def test_the_environment_passes_gymnasiums_checker_without_a_warning() -> None:
     check_env(research.environment(TRACE, reward="service_rate"))
 
 
+@pytest.mark.full
 def test_each_episode_of_zeros_has_the_results_of_the_replay_with_the_same_inputs() -> None:
     numbers = count()
 

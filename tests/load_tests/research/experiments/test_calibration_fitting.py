@@ -111,6 +111,7 @@ def test_the_fit_ignores_the_unseen_day_and_its_files_repeat_the_result_in_a_rep
     assert tested.drop("policy").equals(again.drop("policy"))
 
 
+@pytest.mark.full
 def test_a_single_day_is_fitted_and_compared_with_its_recorded_shifts(tmp_path: Path) -> None:
     write_day(replace(rides(1), shifts=generated_day(1, 20, 0, True, (8, 10)).shifts), tmp_path / "trace")
     figures = by_figure(run("calibrate", tmp_path, "--behaviour", "fixed", "--json"))

@@ -26,10 +26,8 @@ from load_tests.research.simulation.replay.trace_replay import TraceReplay
 from load_tests.research.traces.generated import generated_day
 from matching.solve.matchers import best_routes
 from services.cli.main import app
-from tests.sizes import full_only
+from tests.sizes import Size, full_only
 from tests.support.matchers import FARTHEST
-
-BUSY_HOUR = generated_day(30, 6, seed=5, hours=(12, 13))
 
 
 @pytest.fixture
@@ -49,22 +47,23 @@ def forget() -> None:
     sys.path_importer_cache.pop(str(Path.cwd()), None)
 
 
-def log_of(policy: str, plugins: Plugins) -> list:
+def log_of(policy: str, plugins: Plugins, size: Size) -> list:
     chosen, events = policies.load(policy), []
     chosen.matching.batch_window.FromSeconds(30)
-    scenario = replace(prepare_scenario(BUSY_HOUR, chosen, settings.load("lively"), 1), plugins=plugins)
+    busy_hour = generated_day(size(10, 30), size(3, 6), seed=5, hours=(12, 13))
+    scenario = replace(prepare_scenario(busy_hour, chosen, settings.load("lively"), 1), plugins=plugins)
     TraceReplay(Market.new(), scenario, events.extend).run()
     return events
 
 
 @pytest.mark.parametrize("policy", ["shared", *full_only("plain", "greedy", "delivery", "rides")])
-def test_a_matcher_that_calls_the_built_in_one_writes_the_same_log_but_for_its_name(policy: str) -> None:
-    events = log_of(policy, Plugins.of(matcher=lambda problem: best_routes(problem)))
+def test_a_matcher_that_calls_the_built_in_one_writes_the_same_log_but_for_its_name(policy: str, size: Size) -> None:
+    events = log_of(policy, Plugins.of(matcher=lambda problem: best_routes(problem)), size)
     reasons = [event.offer_made.offer.reason for event in events if event.HasField("offer_made")]
     assert {reason.matcher for reason in reasons} == {"<lambda>"}
     for named in (*reasons, *(event.round_settled for event in events if event.HasField("round_settled"))):
         named.ClearField("matcher")
-    assert events == log_of(policy, Plugins())
+    assert events == log_of(policy, Plugins(), size)
 
 
 def replay(day: Path, variant: str):
@@ -74,6 +73,7 @@ def replay(day: Path, variant: str):
     )
 
 
+@pytest.mark.full
 def test_a_changed_file_gives_new_results_in_the_same_folder(here: Path, short_day_folder: Path) -> None:
     waits = []
     for source in (

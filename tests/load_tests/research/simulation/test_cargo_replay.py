@@ -112,6 +112,7 @@ def test_a_ride_may_take_as_long_as_the_market_has_promised_and_no_longer(pooled
     assert is_too_long(promised_s + 0.01)
 
 
+@pytest.mark.full
 def test_rides_are_pooled_by_two_settings_and_then_do_as_well_as_the_benchmark_preset(trace, pooled, tmp_path) -> None:
     file = tmp_path / "pooled.toml"
     file.write_text('extends = "rides"\n[matching.sharing]\njobs_per_offer = 2\nunder_way = true', "utf-8")

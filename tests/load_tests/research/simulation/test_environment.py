@@ -20,7 +20,7 @@ from load_tests.research.simulation.replay.scenario import Scenario, prepare_sce
 from load_tests.research.simulation.replay.trace_replay import replay_day
 from load_tests.research.traces.generated import generated_day
 from matching.solve.matchers import MatchingProblem, Route, best_routes
-from tests.sizes import full_only
+from tests.sizes import Size, full_only
 
 QUIET = generated_day(16, 12, seed=5, all_day=True, hours=(17, 19))
 # Jobs wait for couriers, so rounds have several jobs, and bundles.
@@ -84,12 +84,14 @@ def test_the_rewards_add_up_to_the_weighted_measures(env: DispatchEnv) -> None:
     assert np.count_nonzero(rewards) > len(rewards) / 2
 
 
-def test_a_seed_repeats_its_episode_and_those_that_follow(env: DispatchEnv) -> None:
+def test_a_seed_repeats_its_episode_and_those_that_follow(env: DispatchEnv, size: Size) -> None:
+    env = size(environment(trace=generated_day(4, 4, seed=5, all_day=True, hours=(17, 18))), env)
     logs = [play(env, linear(idle=-1), seed).log for seed in (1, None, None, 1, None)]
     assert logs[3:] == logs[:2]
     assert len(set(logs)) == 3
 
 
+@pytest.mark.full
 def test_preferring_couriers_who_earn_less_lowers_inequality_and_raises_waits(env: DispatchEnv) -> None:
     plain, fairer = play(env, linear()).results, play(env, linear(income_gap=-1)).results
     assert fairer["Inequality: gini"] < plain["Inequality: gini"]

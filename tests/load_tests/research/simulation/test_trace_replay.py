@@ -35,7 +35,7 @@ from tests.support.logs import violations
 ORDERS = 12, 50
 CASES = [
     ("plain", "fixed"),
-    ("delivery", "uncertain"),
+    *full_only(("delivery", "uncertain")),
     ("city", "lively"),
     *full_only(("plain", "lively"), ("greedy", "lively"), ("shared", "lively")),
     *full_only(("delivery", "withheld"), ("nyc-tlc", "fixed")),
@@ -66,7 +66,7 @@ def test_every_replay_gives_a_valid_log_and_ends_every_request(
     assert online == sum(event.HasField("courier_offline") for event in events) > 0
 
 
-def test_couriers_reserve_scheduled_jobs_in_a_replay(noon: Trace) -> None:
+def test_couriers_reserve_scheduled_jobs_in_a_replay(noon: Trace, size: Size) -> None:
     text = """extends = "plain"
 [matching.scheduling]
 offer_ahead = "3600s"
@@ -74,7 +74,7 @@ time_to_answer = "60s"
 confirm_before = "1200s"
 time_to_confirm = "300s"
 """
-    requests = noon.requests.slice(0, 50)
+    requests = noon.requests.slice(0, size(6, 50))
     wanted = pc.add(requests["request_time"], pa.scalar(timedelta(minutes=40)))
     column = requests.column_names.index("pickup_after")
     scheduled = replace(noon, requests=requests.set_column(column, "pickup_after", wanted))
@@ -202,6 +202,7 @@ def test_a_job_that_the_policy_refuses_is_counted(day: Trace, noon: Trace, size:
     assert record.states.total() == 0
 
 
+@pytest.mark.sampled
 @needs_recorded_days
 @pytest.mark.parametrize("name", ["0o50t100s1p100", *full_only("1o100t100s2p100")])
 @pytest.mark.parametrize("preset", ["mdrp", "mdrp-batch"])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,7 @@ from load_tests.research.traces.formats.parquet import STOP_FILE
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
 from load_tests.research.traces.writing import write_trace
+from tests.sizes import Size
 from tests.support.logs import violations
 
 HEADER = "request_id,latitude,longitude,after,service_s,unloaded\n"
@@ -90,8 +92,9 @@ def test_a_log_with_stops_becomes_a_trace_with_the_same_stops_and_their_results(
     assert again.stops["recorded_state"].to_pylist().count("completed") > 0.8 * day.stops.num_rows
 
 
-def test_a_day_without_stops_is_the_same_as_with_them_and_has_no_file_for_them(tmp_path: Path) -> None:
-    plain, with_stops = generated_day(50, 5, seed=1), generated_day(50, 5, seed=1, stops_share=1.0)
+def test_a_day_without_stops_is_the_same_as_with_them_and_has_no_file_for_them(tmp_path: Path, size: Size) -> None:
+    day = size(partial(generated_day, 5, hours=(16, 17)), partial(generated_day, 50))
+    plain, with_stops = day(5, seed=1), day(5, seed=1, stops_share=1.0)
     assert (plain.requests, plain.shifts, plain.stops.num_rows) == (with_stops.requests, with_stops.shifts, 0)
     assert set(with_stops.stops["request_id"].to_pylist()) == set(plain.requests["request_id"].to_pylist())
     write_trace(open_trace(replayed(plain, tmp_path / "day.log")), tmp_path / "plain")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
+from unittest import mock
 
 import numpy as np
 import pytest
@@ -14,6 +16,7 @@ from geo.zones.geojson import zones_from_geojson
 from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.replay.day import prepare
 from load_tests.research.simulation.replay.scenario import supply_warnings
+from load_tests.research.traces import taxi_zones
 from load_tests.research.traces.command import trace as trace_app
 from load_tests.research.traces.describing import describe
 from load_tests.research.traces.errors import TraceError
@@ -29,8 +32,13 @@ pytestmark = pytest.mark.skipif(
 )
 
 
+# The outlines take seconds to read.
+read_zones_once = cache(read_zones)
+
+
 def of(name: str) -> Trace:
-    return read_trace(CASES / name, ReadOptions(zones=ZONES))
+    with mock.patch.object(taxi_zones, "read_zones", read_zones_once):
+        return read_trace(CASES / name, ReadOptions(zones=ZONES))
 
 
 @pytest.mark.parametrize(

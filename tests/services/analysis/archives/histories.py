@@ -13,16 +13,18 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from load_tests.research.simulation.busy_market import START_US, BusyMarket
+from tests.sizes import Size
 from tests.support.kit import HERE, THERE, Bench, intervention, stop
+from tests.support.logs import log_of
 
 DAY_S = 86_400
 FAR = (40.80, -73.95)
 
 
-def busy_sunday_night() -> list[events_pb.Event]:
+def busy_sunday_night(size: Size) -> list[events_pb.Event]:
     """Return 80 minutes around the end of a week, with couriers who move and a change of policy."""
     start_us = START_US + (2 * DAY_S + 5 * 3600 + 1200) * SECOND
-    return BusyMarket(couriers=6, jobs_an_hour=45, hours=4 / 3, now=start_us).run()
+    return log_of(BusyMarket(couriers=6, jobs_an_hour=45, hours=4 / 3, now=start_us), size)
 
 
 def offer(bench: Bench, job_id: str, **more: object) -> str:

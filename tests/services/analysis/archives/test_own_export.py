@@ -41,6 +41,7 @@ from services.worker.methods.transparency_service import TransparencyService
 from services.worker.privacy.export import export
 from services.worker.privacy.work_log import BODY_FIELDS
 from tests.services.analysis.archives import histories
+from tests.sizes import Size
 from tests.support.broken import HandClock
 from tests.support.hosting import market_host
 from tests.support.kit import Bench, intervention, place_at
@@ -90,8 +91,8 @@ async def varied(pool: asyncpg.Pool) -> Answers:
 
 
 @pytest.fixture(scope="module")
-async def everyone(pool: asyncpg.Pool, varied: Answers) -> list[Answers]:
-    return [varied, *await answers_of(pool, histories.busy_sunday_night()), *await answers_of(pool, handed_over())]
+async def everyone(pool: asyncpg.Pool, varied: Answers, size: Size) -> list[Answers]:
+    return [varied, *await answers_of(pool, histories.busy_sunday_night(size)), *await answers_of(pool, handed_over())]
 
 
 def handed_over() -> list[events_pb.Event]:

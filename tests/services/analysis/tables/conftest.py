@@ -19,6 +19,7 @@ from tests.dispatcher.market.reviews.helpers import contest, decide, decision_of
 from tests.services.analysis.tables.reading import written
 from tests.sizes import Size
 from tests.support.kit import Bench, intervention, stop
+from tests.support.logs import log_of
 
 MARKET = "busy"
 
@@ -26,7 +27,7 @@ MARKET = "busy"
 @pytest.fixture(scope="session")
 def busy_log(size: Size) -> list[events_pb.Event]:
     """Return the log of a busy hour, in which an operator has intervened and a reviewer has decided."""
-    market = Bench.after(BusyMarket(couriers=size(15, 40), jobs_an_hour=size(200, 700), hours=0.6).run())
+    market = Bench.after(log_of(BusyMarket(couriers=size(15, 40), jobs_an_hour=size(200, 700), hours=0.6), size))
     waiting = queries.waiting_jobs(market.market)[0]
     market.do(intervention("cancel_job", waiting, operator_id="olu", reason="the shop has closed"))
     market.do(intervention("send_notice", "courier-1", operator_id="olu", reason="storm", notice="Stay safe"))

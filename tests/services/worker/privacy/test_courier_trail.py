@@ -12,14 +12,16 @@ from gig.v1 import events_pb2 as events_pb
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.privacy import export as personal_data
 from services.worker.privacy.courier_trail import CourierTrail
+from tests.sizes import Size
+from tests.support.logs import log_of
 
 COURIERS = 12
 markets = count()
 
 
 @pytest.fixture(scope="module")
-def log() -> list[events_pb.Event]:
-    return BusyMarket(couriers=COURIERS, jobs_an_hour=60, hours=0.5).run()
+def log(size: Size) -> list[events_pb.Event]:
+    return log_of(BusyMarket(couriers=COURIERS, jobs_an_hour=60, hours=0.5), size)
 
 
 @pytest.mark.parametrize("portion", [17, 20_000])

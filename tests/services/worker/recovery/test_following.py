@@ -30,6 +30,7 @@ from services.worker.recovery import following
 from services.worker.recovery.following import Standby
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.restoring import restore
+from tests.sizes import Size
 from tests.support.hosting import calls_of, market_host
 from tests.support.kit import Bench, call_by, spec
 from tests.support.logs import busy_events
@@ -213,8 +214,8 @@ def test_only_copies_that_hold_the_rewritten_events_go_on() -> None:
     assert not copy.continues(LogNews(last - 1, last - 1, 0, []), [])
 
 
-async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(pool) -> None:
-    market_id, log = "followed-retention", busy_events()
+async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(pool, size: Size) -> None:
+    market_id, log = "followed-retention", busy_events(size)
     await restore(pool, market_id, log)
     follower, other = (market_host(pool, market_id) for _ in range(2))
     await follower.follow()
