@@ -33,7 +33,8 @@ HEX_DIGITS = 20
 def pseudonym_of(secret: bytes, person_id: str) -> str:
     """Return the pseudonym of a person: 80 bits of SHA-256, keyed with the market's secret."""
     key = hashlib.sha256(secret + PURPOSE).digest()
-    return f"p-{hashlib.sha256(key + person_id.encode()).hexdigest()[:HEX_DIGITS]}"
+    digest = hashlib.sha256(key + person_id.encode()).hexdigest()
+    return f"p-{digest[:HEX_DIGITS]}"
 
 
 # --- Files

@@ -34,7 +34,6 @@ WEIGHTS = st.builds(
     detour=WEIGHT,
     deadhead=WEIGHT,
     courier_time=WEIGHT,
-    shift_end=WEIGHT,
     income_gap=st.floats(0, 3600),
 )
 # Seconds that a job has waited: up to two days.
