@@ -15,7 +15,6 @@ SYSTEM_TESTS = Path(__file__).with_name("system")
 TUTORIALS = "tests/system/test_tutorials.py::test_every_command_and_every_piece_of_python_on_the_page_runs"
 # Prefixes of node ids, and about how many seconds the tests with this prefix take.
 UNITS = {
-    "tests/system/cluster/test_under_load.py": 140,
     # Modules of tests/system/server that are not named below share one server.
     "tests/system/server/": 130,
     "tests/system/cluster/test_ray.py": 90,

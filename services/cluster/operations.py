@@ -73,6 +73,8 @@ def standing_by(found: list[pb.Presence], market_id: str) -> list[pb.Presence]:
 # Names of the commands to a worker. HOLD_BACK: leave a market to others for a while. HAND_OVER: pass one market on.
 # DRAIN: pass all markets on, and take no others.
 HOLD_BACK, HAND_OVER, DRAIN = "hold-back", "hand-over", "drain"
+# How often a move listens for its worker, whose heartbeats are late if it is busy or loads the market.
+LISTENINGS = 4
 
 
 async def move(connection: Client, market_id: str, worker_id: str) -> Record:
@@ -80,13 +82,16 @@ async def move(connection: Client, market_id: str, worker_id: str) -> Record:
 
     Return the wall seconds of the pause, as ``pause_s``. Raises NotFound and WrongState.
     """
-    found = await processes(connection)
-    owner = serving(found).get(market_id)
+    for _ in range(LISTENINGS):
+        found = await processes(connection)
+        owner = serving(found).get(market_id)
+        standbys = [presence.process_id for presence in standing_by(found, market_id)]
+        if owner is not None and worker_id in (owner.process_id, *standbys):
+            break
     if owner is None:
         raise NotFound("market", market_id, f"no worker serves a market {market_id!r}: see gig cluster markets")
     if owner.process_id == worker_id:
         raise WrongState("ALREADY_THERE", f"worker {worker_id!r} serves market {market_id!r} already")
-    standbys = [presence.process_id for presence in standing_by(found, market_id)]
     if worker_id not in standbys:
         listed = ", ".join(standbys) or "none: start another worker with this market"
         text = f"worker {worker_id!r} does not stand by for market {market_id!r}; workers that do: {listed}"
