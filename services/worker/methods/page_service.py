@@ -40,6 +40,7 @@ class PageService:
         self, call: Call[pb.ReplayPictureRequest]
     ) -> AsyncGenerator[pb.ReplayPictureResponse, None]:
         time_s = min(micros(call.request.time), self._served.clock.now()) / SECOND
+        yield pb.ReplayPictureResponse(progress=0.0)  # on a busy machine, the first step can take a minute
         while isinstance(found := await self._past.at(self._served.market_id, time_s), float):
             yield pb.ReplayPictureResponse(progress=found)
         yield pb.ReplayPictureResponse(picture=found)

@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 from playwright.async_api import expect
 
-from tests.support.http_streams import first_code
+from tests.support.http_streams import next_message, open_stream
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
 from tests.system.pages.maps import shown
 
@@ -63,4 +63,7 @@ async def test_the_past_is_for_operators_and_begins_with_the_market(demo: DemoSe
         ):
             headers = {"Authorization": f"Bearer {demo.process.wallet.token(role, 'ann')}"}
             url = f"{demo.url}/api/PageService/ReplayPicture"
-            assert await first_code(session, url, {"time": time}, headers) == code
+            async with await open_stream(session, url, {"time": time}, headers) as stream:
+                while "progress" in (message := await next_message(stream)):
+                    pass
+            assert message["error"]["code"] == code

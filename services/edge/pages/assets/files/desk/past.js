@@ -44,6 +44,7 @@ async function travel(seconds) {
       showMoment(picture, seconds);
       return;
     }
+    if (!progress) continue;
     $("past-time").textContent = gettext("{time}: reading the market’s log, {share}", {
       time: exactTime(seconds),
       share: share(progress),
