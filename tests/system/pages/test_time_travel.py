@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 from playwright.async_api import expect
 
-from tests.support.http_streams import next_message, open_stream
+from tests.support.http_streams import error_code, open_stream
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
 from tests.system.pages.maps import shown
 
@@ -64,6 +64,4 @@ async def test_the_past_is_for_operators_and_begins_with_the_market(demo: DemoSe
             headers = {"Authorization": f"Bearer {demo.process.wallet.token(role, 'ann')}"}
             url = f"{demo.url}/api/PageService/ReplayPicture"
             async with await open_stream(session, url, {"time": time}, headers) as stream:
-                while "progress" in (message := await next_message(stream)):
-                    pass
-            assert message["error"]["code"] == code
+                assert await error_code(stream) == code
