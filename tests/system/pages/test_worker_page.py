@@ -13,6 +13,7 @@ from playwright.async_api import Browser, Page, Route, expect
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from services.client import AsyncOperatorClient
 from tests.support.translations import ENGLISH_WORDS, check_translated
 from tests.system.pages.charts import drawn
@@ -98,8 +99,9 @@ async def test_a_reviewers_words_are_a_quotation_and_all_around_them_is_translat
     (await desk.courier(me, (1.0, 1.0))).cut()
     review_id = await desk.review(me)
     async with AsyncOperatorClient(target, "ria", wallet.token("reviewer", "ria")) as ria:
-        await ria.claim_review(review_id)
-        await ria.decide_review(review_id, transparency_pb.REVIEW_OUTCOME_OVERTURNED, written)
+        await ria.call(ClaimReviewRequest(review_id=review_id))
+        outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
+        await ria.call(DecideReviewRequest(review_id=review_id, outcome=outcome, reason=written))
     async with await browser.new_context(locale=locale) as context:
         context.set_default_timeout(PATIENCE)
         await context.route("**/plotly.min.js", lambda route: route.abort())
