@@ -9,6 +9,7 @@ from typing import Any
 from uuid import uuid4
 
 import pytest
+from nats.aio.msg import Msg
 
 from dispatcher.core.errors import NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
@@ -94,14 +95,14 @@ async def announce(buses: tuple[NatsBus, NatsBus], market_id: str, echo: Echo, e
 async def test_a_call_that_is_lost_while_a_market_leaves_a_worker_and_returns_is_sent_again(
     buses: tuple[NatsBus, NatsBus],
 ) -> None:
-    (edge, worker), market_id, lost = buses, uuid4().hex, asyncio.Event()
+    (edge, worker), market_id, lost = buses, uuid4().hex, asyncio.Queue[Msg]()
     await (await announce(buses, market_id, Echo())).close()
     # While a server of NATS still knows an old subscription, it does not report that nobody receives a call.
-    old = await worker.subscribe(subjects.calls(market_id), lambda *_: lost.set())
+    old = await worker.subscribe(subjects.calls(market_id), lost.put)
     call = asyncio.create_task(Router(edge).respond(get(market_id)))
-    await lost.wait()
+    await lost.get()
     await announce(buses, market_id, Echo(), epoch=2)
-    await old.close()
+    await old.unsubscribe()
     assert await call == b"anna asks for 7"
 
 
@@ -116,7 +117,7 @@ async def test_a_call_whose_response_is_lost_is_sent_again(
 
 
 async def test_a_slow_call_is_not_sent_again(buses: tuple[NatsBus, NatsBus]) -> None:
-    (edge, worker), market_id, checks = buses, uuid4().hex, asyncio.Queue[bytes]()
+    (edge, worker), market_id, checks = buses, uuid4().hex, asyncio.Queue[Msg]()
 
     class Slow(Echo):
         async def respond(self, call: Call[Any]) -> bytes:
@@ -127,6 +128,6 @@ async def test_a_slow_call_is_not_sent_again(buses: tuple[NatsBus, NatsBus]) -> 
 
     echo = Slow()
     await announce(buses, market_id, echo)
-    await worker.subscribe(subjects.worker("new-worker"), lambda _subject, frames: checks.put_nowait(frames))
+    await worker.subscribe(subjects.worker("new-worker"), checks.put)
     assert await Router(edge).respond(get(market_id)) == b"anna asks for 7"
     assert len(echo.calls) == 1
