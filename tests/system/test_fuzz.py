@@ -27,7 +27,7 @@ from grpc_status import rpc_status
 from dispatcher.log.verification import verify_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from load_tests.load.people.people import RECONNECT, is_away
+from load_tests.load.people.people import RECONNECT
 from load_tests.load.processes.server import UNLIMITED, ServerProcess, running_server
 from services.calls.caller import CLIENT, COURIER, OPERATOR
 from services.calls.contract import METHODS, path_of
@@ -38,6 +38,7 @@ from tests.support.fuzz.background import BackgroundTraffic, random_job, random_
 from tests.support.fuzz.contract import WITH_CONTROL_CHARACTERS, nested
 from tests.support.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
 from tests.support.processes import incidents_of
+from tests.system.faults.harness import is_away
 
 # Any other code is a failure of the server.
 CLEAR = frozenset(
