@@ -231,10 +231,10 @@ def taxi_csv() -> list[Files]:
 def zones_geojson() -> list[Files]:
     """Return zone documents of a market."""
     city = GeneratedCity(np.random.default_rng(1)).zones_geojson.encode()
-    ring = "[[179.9, 1.0], [-179.9, 1.0], [-179.9, 1.2], [179.9, 1.2], [179.9, 1.0]]"
+    ring = "[[179.9, 1.0], [180.0, 1.0], [180.0, 1.2], [179.9, 1.2], [179.9, 1.0]]"
     polygon = f'{{"type": "Polygon", "coordinates": [{ring}]}}'
-    across = f'{{"type": "Feature", "id": 7, "properties": null, "geometry": {polygon}}}'
-    return [{"file.json": city}, {"file.json": across.encode()}]
+    at_the_edge = f'{{"type": "Feature", "id": 7, "properties": null, "geometry": {polygon}}}'
+    return [{"file.json": city}, {"file.json": at_the_edge.encode()}]
 
 
 def trace_zones_geojson() -> list[Files]:

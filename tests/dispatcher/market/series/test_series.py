@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from datetime import date, datetime
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -313,12 +314,15 @@ def test_a_restart_continues_the_series() -> None:
         max_size=12,
     )
 )
+@example([("wait", 15), ("change", "FREQ=DAILY;BYHOUR=8,20"), ("wait", 0)])
 def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> None:
-    bench = created("FREQ=DAILY")
+    bench, changed_at = created("FREQ=DAILY"), [0]
     for step, value in steps:
         if step == "wait":
             bench.wait(value * 3600)
             continue
+        if step == "change":
+            changed_at.append(len(jobs(bench)))
         change = (
             Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=value)) if step == "skip" else None
         )
@@ -327,7 +331,10 @@ def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> No
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
     assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
     placed = [micros(job.spec.pickup_after) for job in jobs(bench)]
-    assert placed == sorted(set(placed))
+    assert len(placed) == len(set(placed))
+    # Only a change can add a pickup before one that is placed already.
+    for start, end in pairwise([*changed_at, len(placed)]):
+        assert placed[start:end] == sorted(placed[start:end])
     assert violations(bench.log) == []
 
 
