@@ -228,4 +228,6 @@ def _common_days(by_hour: ByHour, *files: list[date]) -> ByHour:
     firsts, lasts = sorted(days[0] for days in files), sorted(days[-1] for days in files)
     first = firsts[-1] if firsts[-1] - firsts[0] > SLACK else firsts[0]
     last = lasts[0] if lasts[-1] - lasts[0] > SLACK else lasts[-1]
+    if any(days[0] > last or days[-1] < first for days in files):  # a file that is shorter than the slack
+        return {}
     return {hour: sums for hour, sums in by_hour.items() if first <= hour.day <= last}

@@ -108,7 +108,8 @@ def test_offsetting_lines_give_each_share_with_its_definition() -> None:
 DAYS = st.builds(lambda first, length: range(first, first + length), st.integers(0, 12), st.integers(1, 20))
 
 
-@given(online=DAYS, paid=DAYS, driven=DAYS)
+# A single payment that matches no trip is a weekly sum, which pays for other days than its own.
+@given(online=DAYS, paid=DAYS.filter(lambda days: len(days) > 1), driven=DAYS)
 def test_the_headline_covers_one_period_and_its_figures_divide(online: range, paid: range, driven: range) -> None:
     records = WorkRecords(
         "Uber",
