@@ -11,7 +11,7 @@ import os
 import signal
 import sys
 
-from gig.client import CallError, CourierClient, Job, JobState, Offer, Refused, Server, Welcome
+from gig.client import CallError, CourierClient, Job, JobState, Offer, Refused, Server, StopState, Welcome
 
 signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program at once
 token = os.environ.get("TOKEN") or sys.exit("Set TOKEN to the output of: gig token courier bo")
@@ -32,11 +32,10 @@ def work(courier):
             case Job(state=JobState.JOB_STATE_ASSIGNED):
                 courier.arrive(event)
                 courier.pick_up(event)
-                for number, stop in enumerate(event.spec.stops, 1):
-                    courier.report_position(stop.place.position)
-                    courier.complete(event, stop=number)
-                courier.report_position(event.spec.dropoff.position)
-                courier.complete(event)
+                for stop in event.stops[1:]:
+                    if stop.state == StopState.STOP_STATE_OPEN:
+                        courier.report_position(stop.place.position)
+                        courier.complete(event, stop=stop.stop_id)
             case Job(state=JobState.JOB_STATE_COMPLETED):
                 print(f"Completed, paid ${event.money.pay_minor_units / 100:.2f}")
                 return

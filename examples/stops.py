@@ -12,7 +12,7 @@ import os
 import signal
 import sys
 
-from gig.client import CallError, CourierClient, JobChange, Offer, RiderClient, Server, delivery, place
+from gig.client import CallError, CourierClient, JobChange, Offer, RiderClient, Server, StopState, delivery, place
 
 signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program at once
 server = Server(os.environ.get("SERVER", "localhost:50051"), market=os.environ.get("MARKET", ""))
@@ -60,9 +60,9 @@ def run(client, courier):
     courier.flush()
 
     job = client.job(job)
-    for stop, result in zip(job.spec.stops, job.stops, strict=True):
-        print(f"{stop.place.label}: {result.reason if result.failed else 'delivered'}")
-    print(f"Completed at: {job.spec.dropoff.label}")
+    for stop in job.stops[1:-1]:
+        print(f"{stop.place.label}: {'delivered' if stop.state == StopState.STOP_STATE_SERVED else stop.reason}")
+    print(f"Completed at: {job.stops[-1].place.label}")
 
 
 try:

@@ -108,7 +108,7 @@ def _clamp(record: Message) -> None:
 
 def rounded_us(value_us: float) -> int:
     """Return a duration rounded to whole microseconds, clamped to the range. Raise ValueError for NaN."""
-    if abs(value_us) <= LONGEST_US:
+    if -LONGEST_US <= value_us <= LONGEST_US:
         return round(value_us)
     if value_us != value_us:
         raise ValueError("a duration is not a number: check the weights, shares and speeds of the policy")

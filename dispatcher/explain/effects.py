@@ -8,6 +8,7 @@ from typing import Any
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
 from dispatcher.explain.narrator import Describe, Narrator, capitalised, says
+from dispatcher.explain.sentences import stop_name
 from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -71,7 +72,8 @@ def _stop_reported(body: events_pb.StopReported, words: Narrator) -> str:
         courier_pb.PROGRESS_STEP_COMPLETED: N_("{courier} has completed {stop} of job {job}."),
         courier_pb.PROGRESS_STEP_FAILED: N_("{courier} leaves out {stop} of job {job}."),
     }.get(body.step, N_("{courier} is at {stop} of job {job}."))
-    return words.gettext(message, courier=body.courier_id, stop=words.stop(body.stop), job=body.job_id)
+    stop = stop_name(body.purpose, body.stop, words.language)
+    return words.gettext(message, courier=body.courier_id, stop=stop, job=body.job_id)
 
 
 def _stop_changed(body: events_pb.StopChanged, words: Narrator) -> str:

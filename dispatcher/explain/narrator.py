@@ -84,10 +84,6 @@ class Narrator:
         """Name several jobs."""
         return ", ".join(map(self.job, ids))
 
-    def stop(self, number: int) -> str:
-        """Name a stop of a courier's report, in which 0 is the drop-off."""
-        return self.gettext("stop {number}", number=number) if number else self.gettext("the drop-off")
-
     def money(self, minor_units: int, currency_code: str) -> str:
         """Format an amount of money."""
         return amount(minor_units, currency_code, self.language)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from google.protobuf.field_mask_pb2 import FieldMask
+from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED
+from dispatcher.market.job_model.stops import FIRST, LAST, is_returning
 from dispatcher.market.shared.reservations import RESERVED
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -17,17 +19,18 @@ from gig.v1 import types_pb2 as types_pb
 
 # Decimals of a degree in rounded positions: about 100 m, so that they show a block but no address.
 BLOCK_DIGITS = 3
-# What a vendor sees of a job. The client, the drop-off and all prices are missing.
+# What a vendor sees of a job, of its return and of its pickup. The client, all other stops and all prices are missing.
 FOR_VENDORS = FieldMask(
     paths=[
-        *("job_id", "number", "state", "sequence", "courier_id", "pickup_code"),
-        *("spec.kind", "spec.pickup", "spec.load", "spec.pickup_after", "spec.needs_pickup_code", "spec.vendor_id"),
-        *("spec.content.pickup", "spec.content.items"),
-        *("place_time", "queue_time", "assign_time", "announced_pickup_time", "arrive_time", "pickup_time"),
+        *("job_id", "number", "state", "outcome", "sequence", "courier_id", "kind", "vendor_id", "items"),
+        *("place_time", "queue_time", "assign_time", "announced_pickup_time", "end_time", "ended_by"),
         *("estimated_ready_time", "ready_time", "ready_report_time"),
-        *("end_time", "ended_by", "follow_up.kind", "follow_up.returned"),
     ]
 )
+_OF_RETURN = FieldMask(paths=["purpose", "state", "arrive_time", "end_time"])
+_OF_PICKUP = FieldMask(paths=[*_OF_RETURN.paths, "stop_id", "place", "after", "loaded", "details", "proof", "code"])
+# What leads to the client of a job. A series shows which jobs have the same client.
+_OF_CLIENT = ("client_id", "entered_by", "series_id")
 # Clients and vendors see the ETAs of stops rounded to this.
 ANNOUNCED_STEP_US = 60 * SECOND
 # The parts of an offer's reason, and the inputs, that everyone may know.
@@ -67,25 +70,26 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str) -> None:
     """Remove what a courier does not need from a job, in place. Also call ``redact_change_for_courier``.
 
     A courier needs the id of a job, but not that of its client. They see the content of a job only from acceptance
-    until its end.
+    until its end, and neither the address nor the contact of a removed stop.
     """
-    job.ClearField("client_id")
-    job.ClearField("entered_by")
-    job.ClearField("series_id")  # it would show which jobs have the same client
+    _clear(job, *_OF_CLIENT)
+    for stop in job.stops:
+        if stop.state == job_pb.STOP_STATE_REMOVED:
+            stop.ClearField("details")
+            _show_block(stop.place)
     if job.courier_id not in ("", courier_id) and job.state != OFFERED:  # it has gone to another courier
-        for name in ("courier_id", "offer_id", "pay", "money"):
-            job.ClearField(name)
+        _clear(job, "courier_id", "offer_id", "pay", "money")
     if job.courier_id != courier_id or job.state not in HELD:
-        _hide_content(job.spec)
-        for name in ("change", "client_name", "client_phone"):
-            job.ClearField(name)
+        _hide_content(job)
+        _clear(job, "change", "client_name", "client_phone")
     elif job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
         job.ClearField("change")  # the client may never accept it, or asked an earlier courier
 
 
 def redact_change_for_courier(change: job_pb.JobChange) -> None:
     """Remove the content of a change, in place. A courier sees it in the job, once the change is in force."""
-    _hide_content(change.spec)
+    for stop in change.stops:
+        stop.ClearField("details")
 
 
 def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
@@ -93,14 +97,16 @@ def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
     rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
 
 
-def _hide_content(spec: job_pb.JobSpec) -> None:
-    """Remove the reference, goods, contacts and instructions of a job, also those of its stops."""
-    if spec.reference:
-        spec.ClearField("reference")
-    if spec.HasField("content"):
-        spec.ClearField("content")
-    for stop in spec.stops:
+def _hide_content(job: job_pb.Job) -> None:
+    """Remove the reference and the goods of a job, and the contacts and instructions of its stops."""
+    _clear(job, "reference", "items")
+    for stop in job.stops:
         stop.ClearField("details")
+
+
+def _clear(record: Message, *names: str) -> None:
+    for name in names:
+        record.ClearField(name)
 
 
 def redact_job_for_client(job: job_pb.Job) -> None:
@@ -109,8 +115,7 @@ def redact_job_for_client(job: job_pb.Job) -> None:
     Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
     The share of pay that is held shows how near the courier came to a stop.
     """
-    job.ClearField("pickup_distance_metres")
-    job.ClearField("entered_by")
+    _clear(job, "pickup_distance_metres", "entered_by")
     if job.money.held_minor_units or job.money.refused_minor_units:
         for name in ("pay", "platform", "surge_paid", "held", "refused"):
             job.money.ClearField(f"{name}_minor_units")
@@ -135,8 +140,7 @@ def _hide_details_of_offer(job: job_pb.Job) -> None:
         else:
             job.ClearField("reservation")
     if job.state == OFFERED:
-        job.ClearField("courier_id")
-        job.ClearField("offer_id")
+        _clear(job, "courier_id", "offer_id")
     if job.HasField("announced_pickup_time"):
         job.announced_pickup_time.CopyFrom(to_the_minute(job.announced_pickup_time))
 
@@ -151,6 +155,9 @@ def job_for_vendor(job: job_pb.Job) -> job_pb.Job:
     """Return a copy for the vendor of a job: the goods, the pickup and the progress, without client and prices."""
     copy = job_pb.Job()
     FOR_VENDORS.MergeMessage(job, copy)
+    _OF_PICKUP.MergeMessage(job.stops[FIRST], copy.stops.add())
+    if is_returning(job):
+        _OF_RETURN.MergeMessage(job.stops[LAST], copy.stops.add())
     _hide_details_of_offer(copy)
     return copy
 
@@ -158,13 +165,10 @@ def job_for_vendor(job: job_pb.Job) -> job_pb.Job:
 def job_for_courier(job: job_pb.Job) -> job_pb.Job:
     """Return a copy for the courier's records, without the client, the exact addresses and the content."""
     copy = copied(job)
-    copy.ClearField("client_id")
-    copy.ClearField("entered_by")
-    copy.ClearField("series_id")
-    copy.ClearField("change")
-    _hide_content(copy.spec)
-    for place in (copy.spec.pickup, *(stop.place for stop in copy.spec.stops), copy.spec.dropoff):
-        _show_block(place)
+    _clear(copy, *_OF_CLIENT, "change")
+    _hide_content(copy)
+    for stop in copy.stops:
+        _show_block(stop.place)
     return copy
 
 

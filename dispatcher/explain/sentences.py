@@ -13,7 +13,6 @@ from dispatcher.core.times import micros, span
 from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import amount, level_name, line_name, moment
 from dispatcher.languages.reasons import sentence, sentence_of
-from dispatcher.market.job_model.stops import FIRST, LAST, number_of
 from dispatcher.market.reviews.standing import rule_sentence
 from dispatcher.market.state.couriers import name_of
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -63,9 +62,9 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("An operator returned job {jobs} to the queue."),
         pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
         pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator asked to consider all couriers again for job {jobs}."),
-        pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected the {stop} of job {jobs}."),
+        pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} of job {jobs}."),
         pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator completed job {jobs}."),
-        pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} ({stop})."),
+        pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} at {stop}."),
         pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator queued job {jobs} again after it had expired."),
         pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after the pickup."),
         pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
@@ -278,7 +277,7 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
         INTERVENTIONS[about.kind],
         jobs=", ".join(about.job_ids),
         notice=about.notice,
-        stop=stop_name(number_of(about.stop, about.stop_number), language),
+        stop=stop_name(about.stop, about.stop_id, language),
         zone=about.zone,
         amount=quantities.amount(abs(settled.minor_units), body.postings.currency_code, language)
         if about.person_id
@@ -297,10 +296,16 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     )
 
 
-def stop_name(number: int, language: Language) -> str:
-    """Return the name of a stop, without an article."""
-    message = {FIRST: N_("pickup"), LAST: N_("drop-off")}.get(number, N_("stop {number}"))
-    return language.gettext(message, number=number)
+def stop_name(purpose: job_pb.StopPurpose, stop_id: int, language: Language) -> str:
+    """Name a stop by its purpose. The stops that a client has ordered on the way differ only by their ids."""
+    message = {
+        job_pb.STOP_PURPOSE_PICKUP: N_("the pickup"),
+        job_pb.STOP_PURPOSE_DROPOFF: N_("the drop-off"),
+        job_pb.STOP_PURPOSE_SECOND_ATTEMPT: N_("the second attempt"),
+        job_pb.STOP_PURPOSE_RETURN: N_("the return"),
+        job_pb.STOP_PURPOSE_HANDOVER: N_("the handover"),
+    }.get(purpose, N_("stop {number}"))
+    return language.gettext(message, number=stop_id)
 
 
 def documents_expiring(body: events_pb.DocumentsExpiring, zone: tzinfo) -> str:
@@ -332,8 +337,8 @@ def lost_contact(body: events_pb.JobFailed, amount: int, language: Language = EN
 
 
 def returned(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
-    """Explain the end of a job whose goods are back at the pickup. ``amount``: as for a cancellation."""
-    message = N_("The goods of job {job} returned to the pickup, because nobody was at the door. The return is priced.")
+    """Explain the end of a job whose goods are returned. ``amount``: as for a cancellation."""
+    message = N_("The goods of job {job} were returned, because nobody was at the door. The return is priced.")
     return joined(language.gettext(message, job=body.job_id), _payment_sentence(body, amount, language))
 
 

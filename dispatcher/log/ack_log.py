@@ -17,8 +17,11 @@ from pathlib import Path
 from typing import Any
 
 from dispatcher.core.commands import Identity, idempotency_key
+from dispatcher.core.messages import name_or_number
+from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, PICKUP_ID
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
 
 Ack = Mapping[str, Any]
 _FIELDS: Mapping[str, Mapping[str, type]] = {
@@ -29,14 +32,13 @@ _FIELDS: Mapping[str, Mapping[str, type]] = {
     "stop": {"courier_id": str, "job_id": str, "stop": int, "step": str},
 }
 _TYPE_TEXTS = {str: "string", bool: "boolean", int: "whole number"}
-# For each step, the events that can confirm it. Any one is enough.
-_EVENTS_OF_STEP = {
-    "PROGRESS_STEP_ARRIVED": {"courier_arrived"},
-    "PROGRESS_STEP_PICKED_UP": {"job_picked_up"},
-    "PROGRESS_STEP_ARRIVED_AT_DROPOFF": {"stop_reported"},
-    "PROGRESS_STEP_COMPLETED": {"job_completed", "job_returned", "dropoff_ended"},
-    "PROGRESS_STEP_FAILED": {"job_released", "job_failed", "dropoff_ended"},
-    "PROGRESS_STEP_NO_SHOW": {"job_cancelled"},
+_STEPS = courier_pb.ProgressStep.keys()[1:]
+# The reports that each event at the pickup confirms: the stop as the report names it, and the step.
+_AT_PICKUP = {
+    "courier_arrived": ((0, "ARRIVED"), (PICKUP_ID, "ARRIVED")),
+    "job_picked_up": ((0, "PICKED_UP"), (PICKUP_ID, "PICKED_UP"), (PICKUP_ID, "COMPLETED")),
+    "job_released": ((0, "FAILED"), (PICKUP_ID, "FAILED")),
+    "job_cancelled": ((0, "NO_SHOW"), (PICKUP_ID, "NO_SHOW")),
 }
 
 
@@ -72,8 +74,8 @@ def _violation_of(ack: Any) -> str:
             return f"{name} must be a {_TYPE_TEXTS[kind]}"
         if kind is str and not _is_text(ack[name]):
             return f"{name} is not valid Unicode text"
-    if ack["kind"] in ("progress", "stop") and ack["step"] not in _EVENTS_OF_STEP:
-        return f"step must be one of {', '.join(_EVENTS_OF_STEP)}"
+    if ack["kind"] in ("progress", "stop") and ack["step"] not in _STEPS:
+        return f"step must be one of {', '.join(_STEPS)}"
     return ""
 
 
@@ -104,6 +106,8 @@ class AckCheck:
     _placed: dict[bytes, list[str]] = field(default_factory=dict)
     # Jobs of erased people: the erasure reduced the request to a hash.
     _without_request: set[str] = field(default_factory=set)
+    # By job, if its stops have changed: the id of each stop in order, with that of its first attempt.
+    _stops: dict[str, dict[int, int]] = field(default_factory=dict)
     _confirmed: set[tuple[str, ...]] = field(default_factory=set)
 
     def check(self, event: events_pb.Event) -> None:
@@ -112,6 +116,7 @@ class AckCheck:
             return
         name = event.WhichOneof("body")
         body = getattr(event, name)
+        self._confirm(body, _AT_PICKUP.get(name, ()))
         match body:
             case events_pb.MarketOpened() | events_pb.MarketResumed():
                 self._secret = body.secret or self._secret
@@ -121,27 +126,40 @@ class AckCheck:
                 else:
                     self._without_request.add(body.job.job_id)
             case events_pb.JobCancelled():
-                self._confirmed |= {("cancelled", body.job_id), (name, body.job_id, body.courier_id)}
+                self._confirmed.add(("cancelled", body.job_id))
             case events_pb.OfferAnswered() | events_pb.ReservationAnswered():
                 if body.outcome in _ANSWERS:
                     accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
                     self._confirmed.add(("answered", body.offer_id, body.courier_id, str(accepted)))
-            case (
-                events_pb.CourierArrived()
-                | events_pb.JobPickedUp()
-                | events_pb.JobCompleted()
-                | events_pb.JobReleased()
-                | events_pb.JobFailed()
-            ):
-                self._confirmed.add((name, body.job_id, body.courier_id))
-                if isinstance(body, events_pb.JobFailed) and body.returned:
-                    self._confirmed.add(("job_returned", body.job_id, body.courier_id))
-            case events_pb.StopReported() if not body.stop and body.step != courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF:
-                self._confirmed.add(("dropoff_ended", body.job_id, body.courier_id))
+            case events_pb.JobCompleted() | events_pb.JobFailed(returned=True):
+                self._confirm_at(body, 0, "COMPLETED")
+            case events_pb.JobFailed():
+                self._confirm_at(body, 0, "FAILED")
             case events_pb.StopReported():
-                self._confirmed.add((name, body.job_id, body.courier_id))
-                step = courier_pb.ProgressStep.Name(body.step)
-                self._confirmed.add(("stop", body.job_id, body.courier_id, str(body.stop), step))
+                self._confirm_at(body, body.stop, name_or_number(courier_pb.ProgressStep, body.step).upper())
+            case events_pb.StopChanged(job=job):
+                stops = self._stops[job.job_id] = {
+                    one.stop_id: one.first_attempt_id or one.stop_id for one in job.stops
+                }
+                if body.by == job_pb.ACTOR_COURIER:
+                    step = "RETURN" if body.follow_up == job_pb.FOLLOW_UP_KIND_RETURN else "TRY_AGAIN"
+                    self._confirm(job, ((stop_id, step) for stop_id in (0, *stops)))
+
+    def _confirm_at(self, body: Any, stop_id: int, step: str) -> None:
+        """Confirm a step at a stop after the pickup, under each id that a report can use. 0 is the last stop."""
+        stops = self._stops.get(body.job_id) or {DROPOFF_ID: DROPOFF_ID}
+        last_id = list(stops)[LAST]
+        stop_id = stop_id or last_id
+        ids = [stop_id, *(one for one, first_id in stops.items() if first_id == stops.get(stop_id))]
+        self._confirm(body, ((one, step.removesuffix("_AT_DROPOFF")) for one in ids))
+        if stop_id == last_id:
+            self._confirm(body, ((one, step) for one in (0, *ids)))
+
+    def _confirm(self, about: Any, reports: Iterable[tuple[int, str]]) -> None:
+        """Confirm reports, each a stop and a step. ``about``: a record with the ids of the job and its courier."""
+        self._confirmed.update(
+            (f"PROGRESS_STEP_{step}", about.job_id, about.courier_id, str(stop)) for stop, step in reports
+        )
 
     def missing(self) -> Iterator[str]:
         """Yield a sentence for each acknowledgement that the log does not confirm."""
@@ -160,15 +178,10 @@ class AckCheck:
                     wanted = "answered", ack["offer_id"], ack["courier_id"], str(ack["accepted"])
                     if wanted not in self._confirmed:
                         yield f"the answer to offer {ack['offer_id']} was acknowledged, but is not on the log"
-                case "progress":
-                    events = {(event, ack["job_id"], ack["courier_id"]) for event in _EVENTS_OF_STEP[ack["step"]]}
-                    if not events & self._confirmed:
-                        yield f"{ack['step']} of job {ack['job_id']} was acknowledged, but is not on the log"
-                case "stop":
-                    key = "stop", ack["job_id"], ack["courier_id"], str(ack["stop"]), ack["step"]
-                    if key not in self._confirmed:
-                        text = f"{ack['step']} of stop {ack['stop']} of job {ack['job_id']}"
-                        yield f"{text} was acknowledged, but is not on the log"
+                case "progress" | "stop":
+                    if (ack["step"], ack["job_id"], ack["courier_id"], str(ack.get("stop", 0))) not in self._confirmed:
+                        where = f" of stop {ack['stop']}" if "stop" in ack else ""
+                        yield f"{ack['step']}{where} of job {ack['job_id']} was acknowledged, but is not on the log"
 
     def _jobs_of(self, client_id: str, request_id: str) -> list[str]:
         """Return the jobs that a client's request placed."""

@@ -26,30 +26,33 @@ EMPTY: Amounts = (0, 0, 0)
 class _Job:
     """A job that has not ended. ``done``: how many of its stops have ended, from the pickup on.
 
-    ``exchanges``: what each stop before the drop-off unloads and loads. ``period_s``: when it begins and ends if it is
-    scheduled, in seconds since 1970.
+    ``ranks``: the place of each stop in the route, by id. ``exchanges``: what each stop before the last one unloads and
+    loads. ``period_s``: when it begins and ends if it is scheduled, in seconds since 1970.
     """
 
+    ranks: dict[int, int]
     exchanges: list[tuple[Amounts, Amounts]]
     period_s: tuple[int, int]
     done: int
 
     @classmethod
     def of(cls, job: job_pb.Job) -> _Job:
-        spec, failed = job.spec, {place for place, record in enumerate(job.stops) if record.failed}
-        first = _amounts(spec.load)
-        if not any(first):
-            first = (1, 0, 0) if spec.kind == types_pb.JOB_KIND_RIDE else (0, 1, 0)
-        between = [
-            (EMPTY, EMPTY) if place in failed else (_amounts(stop.unloaded), _amounts(stop.loaded))
-            for place, stop in enumerate(spec.stops)
-        ]
-        done = job.HasField("pickup_time") + sum(record.HasField("end_time") for record in job.stops)
-        begin_s = spec.pickup_after.seconds
-        found = cls([(EMPTY, first), *between], (begin_s, begin_s + job.trip_duration.seconds), done)
-        for number, record in enumerate(job.stops, 1):
-            if record.HasField("handover_time"):  # the next courier's vehicle gets the load only here
-                found.exchanges[: number + 1] = [*[(EMPTY, EMPTY)] * number, (EMPTY, found.aboard(number))]
+        route = [stop for stop in job.stops if stop.state != job_pb.STOP_STATE_REMOVED]
+        begin_s = route[0].after.seconds if route else 0
+        found = cls(
+            ranks={stop.stop_id: rank for rank, stop in enumerate(route)},
+            exchanges=[
+                (EMPTY, EMPTY)
+                if stop.state == job_pb.STOP_STATE_FAILED
+                else (_amounts(stop.unloaded), _amounts(stop.loaded))
+                for stop in route[:-1]
+            ],
+            period_s=(begin_s, begin_s + job.trip_duration.seconds),
+            done=sum(stop.HasField("end_time") for stop in route),
+        )
+        for rank, stop in enumerate(route):
+            if stop.purpose == job_pb.STOP_PURPOSE_HANDOVER:  # the next courier's vehicle gets the load only here
+                found.exchanges[: rank + 1] = [*[(EMPTY, EMPTY)] * rank, (EMPTY, found.aboard(rank))]
         return found
 
     def aboard(self, done: int) -> Amounts:
@@ -135,12 +138,12 @@ class PlanChecker:
         job, before = self.jobs[body.job_id], self._aboard(self._done(body.courier_id))
         if isinstance(body, events_pb.JobPickedUp):
             job.done = 1
-        elif not 0 < body.stop < len(job.exchanges):  # the courier is at the drop-off
+        elif not 0 < (rank := job.ranks.get(body.stop, 0)) < len(job.exchanges):  # the courier is at the last stop
             job.done = len(job.exchanges)
         elif body.step != courier_pb.PROGRESS_STEP_ARRIVED:
-            job.done = body.stop + 1
+            job.done = rank + 1
             if body.step == courier_pb.PROGRESS_STEP_FAILED:
-                job.exchanges[body.stop] = EMPTY, EMPTY
+                job.exchanges[rank] = EMPTY, EMPTY
         if body.plan:
             self.plans[body.courier_id] = list(body.plan)
         if not body.occurred.by_operator:  # operators record a whole job at once, in any order
@@ -162,8 +165,7 @@ class PlanChecker:
         done, most = self._done(courier_id), EMPTY
         for stop in self.plans.get(courier_id, ()):
             if stop.job_id in done:
-                is_last = stop.kind == job_pb.STOP_KIND_DROPOFF
-                count = 1 + (len(self.jobs[stop.job_id].exchanges) if is_last else stop.number)
+                count = 1 + self.jobs[stop.job_id].ranks.get(stop.stop_id, 0)
                 if count > done[stop.job_id]:
                     done[stop.job_id] = count
                     most = tuple(map(max, most, self._aboard(done)))

@@ -201,7 +201,7 @@ def _job_rows(rows: Rows) -> list[tuple[Any, ...]]:
             job_id,
             job.client_id,
             job.courier_id,
-            job.spec.vendor_id,
+            job.vendor_id,
             job.state,
             rows.entered[job_id],
             job.sequence,

@@ -26,7 +26,7 @@ from dispatcher.core.errors import (
 )
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
-from dispatcher.log.conversion import OLDEST_COMMIT
+from dispatcher.log.conversion import OLDEST_COMMIT, convert
 from dispatcher.log.files import NEWER_VERSION, violation_of
 from dispatcher.log.sql import Connection, Database, migrations, only_row, query, replicated
 from gig.v1 import events_pb2 as events_pb
@@ -334,7 +334,8 @@ class LogNews:
 
     def events(self, market_id: str) -> list[events_pb.Event]:
         """Return the events of the rows. Raises DamagedLog or NewerLog if one cannot be used."""
-        return [LogReader.event_of(market_id, sequence, body) for sequence, body in self.rows]
+        # During an upgrade, the writer can be of an earlier version.
+        return [convert(LogReader.event_of(market_id, sequence, body)) for sequence, body in self.rows]
 
 
 async def read_news(database: Database, copies: Mapping[str, int], *, with_last: bool = False) -> dict[str, LogNews]:

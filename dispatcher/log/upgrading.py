@@ -21,6 +21,10 @@ class _ConvertingReader(LogReader):
     def event_of(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
         return convert(LogReader.event_of(market_id, sequence, body))
 
+    async def snapshot_sequences(self) -> list[int]:
+        """Return none, because snapshots are not converted."""
+        return []
+
 
 async def in_present_form(reader: LogReader) -> LogReader:
     """Return a reader that yields the events of the same log in the present form, and changes nothing."""

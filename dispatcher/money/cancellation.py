@@ -47,7 +47,7 @@ def client_cancels(job: job_pb.Job, expected_us: int | None, policy: policy_pb.J
     late = _late_courier(job, expected_us, policy, now_us)
     if late is not None:
         return late
-    if job.HasField("arrive_time"):
+    if job.stops[0].HasField("arrive_time"):
         return Finding(job_pb.FAULT_CLIENT, reason(types_pb.REASON_CODE_AT_PICKUP))
     return Finding(job_pb.FAULT_CLIENT, reason(types_pb.REASON_CODE_EN_ROUTE, Value(duration_us=since)))
 
@@ -66,7 +66,7 @@ def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.Jo
     Measure lateness at the arrival, or at ``now_us`` if the courier has not arrived. ``expected_us``: see
     ``client_cancels``.
     """
-    has_arrived = job.HasField("arrive_time")
+    has_arrived = job.stops[0].HasField("arrive_time")
     if job.HasField("announced_pickup_time"):
         expected_us = micros(job.announced_pickup_time)
     elif has_arrived:
@@ -74,7 +74,7 @@ def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.Jo
         expected_us = None
     if expected_us is None or not policy.HasField("late_tolerance"):
         return None
-    late_us = (micros(job.arrive_time) if has_arrived else now_us) - expected_us
+    late_us = (micros(job.stops[0].arrive_time) if has_arrived else now_us) - expected_us
     if late_us <= span(policy.late_tolerance):
         return None
     return Finding(job_pb.FAULT_PLATFORM, reason(types_pb.REASON_CODE_COURIER_LATE, Value(duration_us=late_us)))
@@ -86,7 +86,7 @@ def consequence(
     """Return the matching row with the most conditions, or None if no row matches. In a tie, the first wins."""
     best_row, most_conditions = None, -1
     for row in rows:
-        conditions = ((row.kind, job.spec.kind), (row.by, by), (row.fault, fault), (row.state, job.state))
+        conditions = ((row.kind, job.kind), (row.by, by), (row.fault, fault), (row.state, job.state))
         required = [(wanted, actual) for wanted, actual in conditions if wanted]
         if all(wanted == actual for wanted, actual in required) and len(required) > most_conditions:
             best_row, most_conditions = row, len(required)

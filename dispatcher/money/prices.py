@@ -47,7 +47,7 @@ def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy
     a fixed amount, the same for short and long trips; source: Garg and Nazerzadeh, "Driver surge pricing", Management
     Science 68 (2022). The courier gets the policy's share of what surge adds. The platform alone bears a discount.
     """
-    metres, seconds, stops = job.trip_distance_metres, job.trip_duration.seconds, len(job.spec.stops)
+    metres, seconds, stops = job.trip_distance_metres, job.trip_duration.seconds, _stops_with_fee(job)
     highest = max(price(job.fare, fare, metres, seconds, stops), price(job.pay, pay, metres, seconds, stops))
     if surge.percent == NO_SURGE_PERCENT:
         return highest
@@ -70,6 +70,13 @@ def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy
         why = reason(types_pb.REASON_CODE_SHARE_OF_SURGE, Value(basis_points=share), money_value(amount, currency))
         job.pay.total.minor_units += add_line(job.pay, SURGE, passed, why)
     return max(job.fare.total.minor_units, job.pay.total.minor_units)
+
+
+def _stops_with_fee(job: job_pb.Job) -> int:
+    """Return how many stops a trip has besides its two ends. A courier must not earn by choosing further attempts."""
+    return max(
+        len([stop for stop in job.stops[:] if stop.state != job_pb.STOP_STATE_REMOVED and not stop.is_chosen]) - 2, 0
+    )
 
 
 def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> None:
@@ -168,7 +175,7 @@ def prorated(priced: types_pb.Price, job: job_pb.Job, served: Served) -> list[ty
     of the trip's price. The base and other lines, such as waiting, apply in full.
     """
     currency, metres, seconds = job.fare.total.currency_code, job.trip_distance_metres, job.trip_duration.seconds
-    stops = len(job.spec.stops)
+    stops = _stops_with_fee(job)
     shares = {
         DISTANCE: _Share(served.metres, metres, lambda number: Value(metres=number)),
         TIME: _Share(served.seconds, seconds, lambda number: Value(seconds=number)),

@@ -51,7 +51,7 @@ def tariff_prices(trip: PricingProblem) -> tuple[int, int]:
 
     For example, ``tariff_prices(dataclasses.replace(trip, surge_percent=150))`` applies a multiplier of your own.
     """
-    job = job_pb.Job(spec=job_pb.JobSpec(stops=[job_pb.Stop() for _ in trip.places[2:]]))
+    job = job_pb.Job(stops=[job_pb.JobStop() for _ in trip.places])
     job.trip_distance_metres, job.trip_duration.seconds = trip.metres, trip.seconds
     price_job(job, trip.fare_rates, trip.pay_rates, trip._policy, Surge(trip.surge_percent))
     return job.fare.total.minor_units, job.pay.total.minor_units

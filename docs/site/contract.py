@@ -24,8 +24,8 @@ from services.calls.contract import path_of
 from services.calls.methods import METHOD_TABLE
 
 PACKAGE = "gig.v1"
-# A snapshot is the server's own business: no caller sends or receives one.
-INTERNAL = ("snapshot",)
+# No caller sends or receives a snapshot, or an event of an earlier form.
+INTERNAL = ("earlier", "snapshot")
 
 
 def pages(root: Path) -> dict[str, str]:

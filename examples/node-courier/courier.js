@@ -32,17 +32,14 @@ stream.on("data", ({ welcome, offer, job, refusal }) => {
   }
 });
 
-function drive({ jobId, spec }) {
+function drive({ jobId, stops }) {
   send({ progress: { jobId, step: "PROGRESS_STEP_ARRIVED" } });
   send({ progress: { jobId, step: "PROGRESS_STEP_PICKED_UP" } });
-  for (const [index, { place }] of (spec.stops ?? []).entries()) {
+  for (const { stopId, place } of stops.slice(1).filter(({ state }) => state === "STOP_STATE_OPEN")) {
     Object.assign(position, place.position);
     sendPosition();
-    send({ progress: { jobId, stop: index + 1, step: "PROGRESS_STEP_COMPLETED" } });
+    send({ progress: { jobId, stop: stopId, step: "PROGRESS_STEP_COMPLETED" } });
   }
-  Object.assign(position, spec.dropoff.position);
-  sendPosition();
-  send({ progress: { jobId, step: "PROGRESS_STEP_COMPLETED" } });
 }
 
 function finish() {

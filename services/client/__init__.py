@@ -1,7 +1,7 @@
 """The clients of a server. Users import these names from ``gig.client``."""
 
 from gig.v1.courier_service_pb2 import ConfirmationRequest, Courier, Notice, OfferClosed, ReservationOffer, Welcome
-from gig.v1.job_pb2 import Job, JobChange, JobSpec, JobState
+from gig.v1.job_pb2 import Job, JobChange, JobSpec, JobState, StopPurpose, StopState
 from gig.v1.job_service_pb2 import Address, Quote
 from gig.v1.offer_pb2 import Offer
 from gig.v1.series_pb2 import JobSeries, Recurrence
@@ -59,6 +59,8 @@ __all__ = [
     "Retries",
     "RiderClient",
     "Server",
+    "StopPurpose",
+    "StopState",
     "Unavailable",
     "Welcome",
     "WrongState",

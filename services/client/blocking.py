@@ -235,6 +235,8 @@ class CourierClient(_Person[AsyncCourierClient]):
     pick_up = blocking(AsyncCourierClient.pick_up)
     complete = blocking(AsyncCourierClient.complete)
     nobody_there = blocking(AsyncCourierClient.nobody_there)
+    try_again = blocking(AsyncCourierClient.try_again)
+    return_goods = blocking(AsyncCourierClient.return_goods)
     leave_out = blocking(AsyncCourierClient.leave_out)
     add_proof = blocking(AsyncCourierClient.add_proof)
     add_expense = blocking(AsyncCourierClient.add_expense)

@@ -14,12 +14,14 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.types_pb2 import Place
 from services.client.courier_session import DEFAULT_BATCHING, Batching, CourierSession, Event, Refused
 from services.client.messages import (
     AnyJob,
     AnyPosition,
     job_id_of,
     new_request_id,
+    place_at,
     position,
     set_device_time,
     timestamp,
@@ -156,7 +158,7 @@ class AsyncCourierClient(AsyncPerson):
         self._answer_change(change, pb.ANSWER_DECLINE, reason)
 
     async def arrive(self, job: AnyJob, *, stop: int = 0) -> None:
-        """Report that you are at the pickup, or at a stop after it. ``stop``: 1 for the first of ``JobSpec.stops``."""
+        """Report that you are at the pickup, or at a stop after it. ``stop``: its ``stop_id`` in ``Job.stops``."""
         self._report(job, pb.PROGRESS_STEP_ARRIVED, stop=stop)
 
     async def arrive_at_dropoff(self, job: AnyJob) -> None:
@@ -168,7 +170,7 @@ class AsyncCourierClient(AsyncPerson):
         self._report(job, pb.PROGRESS_STEP_PICKED_UP, code=code)
 
     async def complete(self, job: AnyJob, code: str = "", *, stop: int = 0) -> None:
-        """Report that the job is done, or one of its stops. ``stop``: 1 for the first of ``JobSpec.stops``.
+        """Report that the job is done, or one of its stops. ``stop``: its ``stop_id`` in ``Job.stops``.
 
         ``code``: from the recipient, if the job or the stop needs one as a proof of delivery.
         """
@@ -184,6 +186,17 @@ class AsyncCourierClient(AsyncPerson):
         By the policy, the job ends or goes on with a second attempt or the return. ``events`` brings its new stops.
         """
         self._report(job, pb.PROGRESS_STEP_FAILED, reason, stop=stop, nobody_there=True)
+
+    async def try_again(self, job: AnyJob, place: AnyPosition | Place | None = None, *, stop: int = 0) -> None:
+        """Make a second attempt at a failed stop next, in place of the return. Then report it with ``complete``.
+
+        ``place``: the right place, if the address was wrong. ``stop``: the id of the failed stop; 0 for the drop-off.
+        """
+        self._report(job, pb.PROGRESS_STEP_TRY_AGAIN, stop=stop, place=place and place_at(place))
+
+    async def return_goods(self, job: AnyJob, place: AnyPosition | Place | None = None) -> None:
+        """Take the goods back after nobody was there, without a second attempt. ``place``: if not to the pickup."""
+        self._report(job, pb.PROGRESS_STEP_RETURN, place=place and place_at(place))
 
     async def add_proof(
         self, job: AnyJob, kind: Literal["photo", "signature"], image: bytes, *, stop: int = 0, request_id: str = ""
@@ -311,18 +324,7 @@ class AsyncCourierClient(AsyncPerson):
             )
         )
 
-    def _report(
-        self,
-        job: AnyJob,
-        step: pb.ProgressStep,
-        reason: str = "",
-        code: str = "",
-        stop: int = 0,
-        *,
-        nobody_there: bool = False,
-    ) -> None:
-        progress = pb.Progress(
-            job_id=job_id_of(job), step=step, reason=reason, code=code, stop=stop, nobody_there=nobody_there
-        )
+    def _report(self, job: AnyJob, step: pb.ProgressStep, reason: str = "", **fields: Any) -> None:
+        progress = pb.Progress(job_id=job_id_of(job), step=step, reason=reason, **fields)
         set_device_time(progress.occurred_time, self._clock())
         self._send(progress=progress)

@@ -25,6 +25,7 @@ from dispatcher.core.ids import SECRET_BYTES, SEPARATOR, keyed_hash
 from dispatcher.core.messages import contained
 from dispatcher.explain.privacy import BLOCK_DIGITS
 from dispatcher.languages.reasons import with_sentences
+from dispatcher.log.conversion import convert
 from dispatcher.log.event_texts import content_of
 from dispatcher.log.privacy.old_positions import coarse, rewrite_places
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
@@ -174,6 +175,7 @@ class FeedRedaction:
 
     def redact(self, event: events_pb.Event) -> events_pb.Event:
         """Redact an event in place, and return it."""
+        convert(event)  # until a log is upgraded, its events have personal data in fields that this version lacks
         self._redact_coordinates(event)
         self._names.rewrite(event)
         rewrite_places(event, coarse(self.decimals))

@@ -32,6 +32,10 @@ ALLOWED = {
         "dispatcher/market/operations/stop_corrections.py",
         "'; '.join((f'job {job_id} by {duration_text(late_us)}' for job_id, late_us in late.items()))",
     ): "part of a sentence",
+    (
+        "dispatcher/market/job_model/stops.py",
+        "', '.join((str(stop.stop_id) for stop in route_of(job)))",
+    ): "part of a sentence",
     ("dispatcher/log/audit.py", "', '.join((*about.job_ids, *people))"): "a text for people to read",
     ("dispatcher/core/ids.py", "SEPARATOR.join(record.decided_by_ids)"): "a text for people to read",
     ("services/cli/operate/couriers.py", "', '.join(courier.job_ids)"): "a text for people to read",

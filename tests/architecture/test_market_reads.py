@@ -53,7 +53,7 @@ def test_only_its_own_package_reads_the_state_of_a_market() -> None:
     assert found == set(), "use a function of dispatcher.market.queries"
 
 
-def test_only_one_module_of_the_market_knows_the_fields_of_the_first_and_the_last_stop() -> None:
+def test_only_orders_and_series_know_the_fields_of_the_first_and_the_last_stop() -> None:
     found = {
         name
         for name, nodes in sources("dispatcher")
@@ -62,4 +62,5 @@ def test_only_one_module_of_the_market_knows_the_fields_of_the_first_and_the_las
         if isinstance(node, ast.Attribute) and node.attr.startswith(("pickup", "dropoff"))
         if ast.unparse(node.value).endswith(("spec", "content"))
     }
-    assert found == {f"{OWNER}job_model/stops.py"}, "use stops_of or visits_of"
+    # A series keeps an order, from which it places its jobs.
+    assert found <= {f"{OWNER}job_model/orders.py", f"{OWNER}series/recurrence.py"}, "use Job.stops or visits_of"

@@ -77,7 +77,7 @@ def decisions(events: Iterable[events_pb.Event]) -> Iterator[str]:
     for event in events:
         if event.HasField("offer_made"):
             offer = event.offer_made.offer
-            stops = " ".join(f"{stop.job_id}/{stop.kind}" for stop in offer.plan)
+            stops = " ".join(f"{stop.job_id}/{stop.purpose}" for stop in offer.plan)
             yield f"{micros(event.time)} {offer.courier_id} {offer.pay.minor_units} {stops}"
 
 

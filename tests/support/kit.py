@@ -13,6 +13,7 @@ from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
+from dispatcher.market.job_model.stops import route_of
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -179,6 +180,11 @@ class Bench:
 
     def job(self, job_id: str = "job") -> job_pb2.Job:
         return queries.job(self.market, job_id)
+
+    def code(self, index: int, job_id: str = "job") -> str:
+        """Return the code of the stop at an index of the job's route."""
+        job = self.job(job_id)
+        return queries.stop_code(self.market, job, route_of(job)[index])
 
     def state(self, job_id: str = "job") -> str:
         return job_pb2.JobState.Name(self.job(job_id).state).removeprefix("JOB_STATE_")

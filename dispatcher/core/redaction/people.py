@@ -63,8 +63,8 @@ NAMES_NO_ONE = complete(
             *("device_id", "roles"),
             *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.
-            *("pickup_code", "dropoff_code", "code", "client_name", "client_phone"),
-            "media_type",
+            *("code", "client_name", "client_phone"),
+            *("media_type", "code_seed"),
             # Published with the policy.
             *("operator_name", "contact"),
             # Only in requests, never on the log.

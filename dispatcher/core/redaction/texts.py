@@ -87,21 +87,22 @@ def _of_subject(review: transparency_pb.Review, erased: Erased) -> bool:
     return bool(review.subject_id == erased.person_id)
 
 
-# Texts of a JobSpec, in records that have one.
+# What a client writes about the stops of a job, and in the JobSpec of a series.
+_OF_STOPS = ("stops.place.label", "stops.details")
 _OF_SPEC = (
     *("spec.pickup.label", "spec.dropoff.label", "spec.stops.place.label"),
     *("spec.content", "spec.stops.details", "spec.reference"),
 )
 _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     job_pb.Job: (
-        _Texts(_OF_SPEC, _of_client),
+        _Texts((*_OF_STOPS, "items", "reference"), _of_client),
         _Texts(("stops.reason",), _of_courier),
         _Texts(("end_reason",), _of_who_ended),
         _Texts(("proofs",), _of_client_or_courier),
     ),
     series_pb.JobSeries: (_Texts(_OF_SPEC, _of_client),),
     job_pb.JobChange: (
-        _Texts(_OF_SPEC, _of_job),
+        _Texts(_OF_STOPS, _of_job),
         _Texts(("stops.reason",), _of_courier),
         _Texts(("reason",), _of_who_answered),
     ),

@@ -12,8 +12,7 @@ from dispatcher.explain.sentences import joined
 from dispatcher.languages import N_, quantities
 from dispatcher.languages.quantities import line_name
 from dispatcher.languages.reasons import sentence_of
-from dispatcher.market.job_model.loads import last_handover
-from dispatcher.market.job_model.stops import number_of, places_of
+from dispatcher.market.job_model.stops import FIRST, LAST, route_of, stop_of
 from dispatcher.market.shared.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -26,6 +25,16 @@ _ANSWERS = {
     courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined the offer."),
     courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} did not answer the offer in time."),
     courier_pb.OFFER_OUTCOME_TAKEN: N_("{courier} was offered the job too, and another courier accepted first."),
+}
+_AGAIN, _RETURN = job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT, job_pb.FOLLOW_UP_KIND_RETURN
+# How a job goes on after a failed stop, and who chose it.
+_FOLLOW_UPS = {
+    (_AGAIN, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the courier makes a second attempt."),
+    (_AGAIN, job_pb.ACTOR_COURIER): N_("{courier} chose to make a second attempt."),
+    (_AGAIN, job_pb.ACTOR_OPERATOR): N_("An operator arranged a second attempt."),
+    (_RETURN, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the goods return to the pickup."),
+    (_RETURN, job_pb.ACTOR_COURIER): N_("{courier} chose to return the goods."),
+    (_RETURN, job_pb.ACTOR_OPERATOR): N_("An operator arranged the return of the goods."),
 }
 
 
@@ -74,7 +83,7 @@ def quoted(body: pb.JobQuoted, words: Narrator) -> str:
 
 
 def _arrival(job: job_pb.Job, words: Narrator) -> str:
-    if not job.HasField("arrival") or job.spec.HasField("dropoff_before"):  # the client's own time is then the promise
+    if not job.HasField("arrival") or job.stops[LAST].HasField("before"):  # the client's own time is then the promise
         return ""
     arrival = job.arrival
     early_us, median_us, late_us = map(micros, (arrival.early_time, arrival.median_time, arrival.late_time))
@@ -95,7 +104,7 @@ def placed(body: pb.JobPlaced, words: Narrator) -> str:
     if job.state == job_pb.JOB_STATE_SCHEDULED:
         message = N_("{client} ordered {trip} for {fare}, for {time}.")
     trip = _trip(job, words)
-    texts = [words.gettext(message, client=job.client_id, trip=trip, fare=job.fare.total, time=job.spec.pickup_after)]
+    texts = [words.gettext(message, client=job.client_id, trip=trip, fare=job.fare.total, time=job.stops[FIRST].after)]
     if job.entered_by:
         texts.append(words.gettext("The order was entered by {operator}.", operator=job.entered_by))
     if job.HasField("estimated_ready_time"):
@@ -139,13 +148,8 @@ def ready_reported(body: pb.ReadyReported, words: Narrator) -> str:
 
 def stop_changed(body: pb.StopChanged, words: Narrator) -> str:
     job = body.job
-    if body.follow_up:
-        message = N_("Nobody was at a door, so the courier makes a second attempt. The fare is now {fare}.")
-        if body.follow_up == job_pb.FOLLOW_UP_KIND_RETURN:
-            message = N_("Nobody was at a door, so the goods return to the pickup. The fare is now {fare}.")
-        return words.gettext(message, fare=job.fare.total)
-    if not body.stop:  # a change by the client
-        label = job.spec.dropoff.label
+    if not body.stop_id:  # a change by the client
+        label = job.stops[LAST].place.label
         message = N_("The trip now leads to {place}") if label else N_("The trip now has another route")
         trip, distance = _with_stops(words.gettext(message, place=label), job, words), job.trip_distance_metres
         message = N_("{trip}: {distance} for {fare}.")
@@ -153,10 +157,17 @@ def stop_changed(body: pb.StopChanged, words: Narrator) -> str:
             words.gettext(message, trip=trip, distance=words.distance(distance), fare=job.fare.total),
             sentences.estimated_trip(job.trip_source, words.language),
         ) + sentences.pickup(job.change, words.language)
-    number = number_of(body.stop, body.number)
-    label = places_of(job.spec)[number].label
-    message = N_("The {stop} changed to {place}.") if label else N_("The {stop} changed.")
-    return words.gettext(message, stop=sentences.stop_name(number, words.language), place=label)
+    stop = stop_of(job, body.stop_id)
+    name, label = sentences.stop_name(stop.purpose, stop.stop_id, words.language), stop.place.label
+    if not body.follow_up:
+        return words.gettext(
+            N_("{stop} changed to {place}.") if label else N_("{stop} changed."), stop=name, place=label
+        )
+    return joined(
+        words.gettext(_FOLLOW_UPS[body.follow_up, body.by], courier=job.courier_id),
+        words.gettext("The address is {place}.", place=label) if label and body.by != job_pb.ACTOR_RULE else "",
+        words.gettext("The fare is now {fare}.", fare=job.fare.total),
+    )
 
 
 def change_quoted(body: pb.ChangeQuoted, words: Narrator) -> str:
@@ -194,15 +205,14 @@ def released(body: pb.JobReleased, words: Narrator) -> str:
 
 
 def handed_over(body: pb.JobHandedOver, words: Narrator) -> str:
-    message = N_("{courier} hands the job over after {distance}, at the new stop {number}.")
-    distance, number = words.distance(body.distance_metres), last_handover(body.job)
-    sentence = words.gettext(message, courier=body.courier_id, distance=distance, number=number)
+    message = N_("{courier} hands the job over after {distance}.")
+    sentence = words.gettext(message, courier=body.courier_id, distance=words.distance(body.distance_metres))
     return joined(sentence, payments(body.postings, words))
 
 
 def failed(body: pb.JobFailed, words: Narrator) -> str:
     if body.returned:
-        sentence = words.gettext("{courier} returned the goods to the pickup.", courier=body.courier_id)
+        sentence = words.gettext("{courier} returned the goods.", courier=body.courier_id)
         return joined(sentence, payments(body.postings, words))
     message = {
         job_pb.ACTOR_RULE: N_("The market ended the job after losing contact with {courier}."),
@@ -212,14 +222,15 @@ def failed(body: pb.JobFailed, words: Narrator) -> str:
 
 
 def stop_reported(body: pb.StopReported, words: Narrator) -> str:
+    stop = sentences.stop_name(body.purpose, body.stop, words.language)
     if body.step == courier_pb.PROGRESS_STEP_FAILED:
         is_absent = body.nobody_there
         message = N_("{courier} found nobody at {stop}.") if is_absent else N_("{courier} could not serve {stop}.")
-        sentence = words.gettext(message, courier=body.courier_id, stop=words.stop(body.stop))
+        sentence = words.gettext(message, courier=body.courier_id, stop=stop)
         return joined(sentence, because(body.reason, words))
     is_completed = body.step == courier_pb.PROGRESS_STEP_COMPLETED
     message = N_("{courier} completed {stop}.") if is_completed else N_("{courier} arrived at {stop}.")
-    sentence = words.gettext(message, courier=body.courier_id, stop=words.stop(body.stop))
+    sentence = words.gettext(message, courier=body.courier_id, stop=stop)
     return joined(sentence, payments(body.postings, words))
 
 
@@ -251,7 +262,7 @@ def refunded(body: pb.JobRefunded, words: Narrator) -> str:
 
 def completed_after_all(body: pb.LostJobCompleted, words: Narrator) -> str:
     message = N_("{courier} had completed the job while their phone was silent.")
-    if body.job.follow_up.returned:
+    if body.job.outcome == job_pb.JOB_OUTCOME_RETURNED:
         message = N_("{courier} had returned the goods while their phone was silent.")
     return words.gettext(message, courier=body.job.courier_id)
 
@@ -262,13 +273,17 @@ def flagged(body: pb.ProgressFlagged, words: Narrator) -> str:
 
 
 def _trip(job: job_pb.Job, words: Narrator) -> str:
-    kind, start, end = words.choice(types_pb.JobKind, job.spec.kind), job.spec.pickup.label, job.spec.dropoff.label
+    kind, start, end = (
+        words.choice(types_pb.JobKind, job.kind),
+        job.stops[FIRST].place.label,
+        job.stops[LAST].place.label,
+    )
     message = N_("a {kind} from {start} to {end}") if start and end else N_("a {kind}")
     return _with_stops(words.gettext(message, kind=kind, start=start, end=end), job, words)
 
 
 def _with_stops(trip: str, job: job_pb.Job, words: Narrator) -> str:
-    if not (count := len(job.spec.stops)):
+    if not (count := len(route_of(job)[1:LAST])):
         return trip
     return words.language.ngettext(
         "{trip} with {count} stop on the way", "{trip} with {count} stops on the way", count, trip=trip

@@ -124,11 +124,17 @@ def plain(text: str) -> str:
 
 
 def _of_job(body: events_pb.JobPlaced | events_pb.StopChanged) -> Iterator[str]:
-    spec: job_pb.JobSpec = body.job.spec
-    yield from (spec.reference, spec.pickup.label, spec.dropoff.label, *(stop.place.label for stop in spec.stops))
-    for details in (spec.content.pickup, spec.content.dropoff, *(stop.details for stop in spec.stops)):
-        yield from (details.instructions, details.contact_reference, details.contact_name, details.phone)
-    for item in spec.content.items:
+    yield body.job.reference
+    for stop in body.job.stops:
+        details = stop.details
+        yield from (
+            stop.place.label,
+            details.instructions,
+            details.contact_reference,
+            details.contact_name,
+            details.phone,
+        )
+    for item in body.job.items:
         yield from (item.title, item.reference)
 
 

@@ -28,14 +28,15 @@ from gig.v1 import types_pb2 as types_pb
 Rounding = Callable[[Ints], Ints]
 # Marks an offline courier in ``LoggedPositions.kept``, in place of an event's sequence.
 OFFLINE = -1
-# The field that an old record loses, by the type of the record.
-_REMOVED_FIELDS: dict[type[Message], str] = {
-    events_pb.Event: "road_legs",
-    types_pb.Place: "label",
-    job_pb.JobSpec: "content",
-    job_pb.Stop: "details",
-    job_pb.Job: "proofs",
-    events_pb.ProofAdded: "proof",
+# The fields that an old record loses, by the type of the record.
+_REMOVED_FIELDS: dict[type[Message], tuple[str, ...]] = {
+    events_pb.Event: ("road_legs",),
+    types_pb.Place: ("label",),
+    job_pb.JobSpec: ("content",),
+    job_pb.Stop: ("details",),
+    job_pb.JobStop: ("details",),
+    job_pb.Job: ("items", "proofs"),
+    events_pb.ProofAdded: ("proof",),
 }
 
 
@@ -223,8 +224,8 @@ def rewrite_places(record: Message, rounding: Rounding) -> None:
         latitude, longitude = (rounding(e7) / E7).tolist()
         record.latitude, record.longitude = max(min(latitude, 90.0), -90.0), max(min(longitude, 180.0), -180.0)
         return
-    if type(record) in _REMOVED_FIELDS:
-        record.ClearField(_REMOVED_FIELDS[type(record)])
+    for name in _REMOVED_FIELDS.get(type(record), ()):
+        record.ClearField(name)
     for part in parts(record):
         rewrite_places(part, rounding)
 

@@ -23,7 +23,7 @@ from dispatcher.market.changes.jobs import (
     plan_after,
 )
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
+from dispatcher.market.job_model.stops import FIRST, LAST, points_of, route_of, wanted_us
 from dispatcher.market.reservations.decide import end_with_terms, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import Plan, PlanViolation
@@ -68,11 +68,11 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
         until = time_text(micros(job.change.expire_time), state.time_zone)
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
-    spec, seeds = requested(state, job, request, now_us)
+    route = requested(state, job, request, now_us)
     shown = seen_by_client(state, job, seen)
-    with fields_of_request(job, spec, request):
-        check_edit(state, job, spec, now_us)
-        edit = edit_job(state, job, spec, shown, now_us, seeds=seeds)
+    with fields_of_request(job, route, request):
+        check_edit(state, job, route, now_us)
+        edit = edit_job(state, job, route, shown, now_us)
     changed, plan = edit.job, plan_after(state, edit.job, shown, now_us)
     keep_promise(state, edit, plan, now_us)
     event = context.add()
@@ -80,8 +80,7 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
     change = event.change_quoted.change
     change.change_id, change.job_id, change.state = context.new_id("change", event), job.job_id, QUOTED
     change.policy_version, change.tariff_version = job.policy_version, job.tariff_version
-    change.spec.CopyFrom(spec)
-    change.stops.extend(changed.stops)
+    change.stops.extend(route_of(changed))
     for record in change.stops:
         record.ClearField("reason")  # a quote names no courier, so erasing the courier would miss this text
     change.before.CopyFrom(_terms(job, plan_after(state, job, shown, now_us)))
@@ -89,7 +88,7 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
     _fill_etas(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
-    pickups = (point_of(places_of(one)[FIRST].position) for one in (job.spec, spec))
+    pickups = (points_of(one)[FIRST] for one in (job, changed))
     change.pickup_moved_metres = route_metres(state, job.courier_id, *pickups)
     change.needs_answer = plan is not None and not edit.is_minor
     change.cancellation_fee_minor_units = _fee_amount(state, edit, now_us)
@@ -164,12 +163,11 @@ def _quoted_edit(
     Raises WrongState if the change is no longer allowed, or if its prices no longer hold.
     """
     change, shown = job.change, seen_by_client(state, job, seen)
-    seeds = [record.code_seed for record in change.stops]
     with checked_again(job_id=job.job_id):
-        check_edit(state, job, change.spec, now_us, is_quoted=True)
-        edit = edit_job(state, job, change.spec, shown, now_us, seeds=seeds, surge=applied_surge(change.after))
+        check_edit(state, job, change.stops, now_us, is_quoted=True)
+        edit = edit_job(state, job, change.stops, shown, now_us, surge=applied_surge(change.after))
     edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
-    if (tariffs := state.rules_of(job).rates.get(job.spec.kind)) is not None:
+    if (tariffs := state.rules_of(job).rates.get(job.kind)) is not None:
         fare = _quoted_price(job.fare, change.before.fare, change.after.fare)
         pay = _quoted_price(job.pay, change.before.pay, change.after.pay)
         edit.job.trip_source = max(edit.job.trip_source, change.after.trip_source)
@@ -246,7 +244,7 @@ def _fill_etas(change: job_pb.JobChange, plan: Plan | None) -> None:
 
 
 def _terms(job: job_pb.Job, plan: Plan | None) -> job_pb.JobTerms:
-    first = stops_of(job.spec)[FIRST]
+    first = job.stops[FIRST]
     terms = job_pb.JobTerms(
         fare=job.fare,
         pay=job.pay,

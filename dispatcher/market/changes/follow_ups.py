@@ -1,35 +1,55 @@
-"""Nobody at the door: append a second attempt or the return to the stops of a delivery, as its policy says.
+"""Go on after a failed stop with a second attempt or the return: as the policy says, or as people then choose.
 
-The new stops are priced like any change, and need nobody's answer.
+The failed stop stays as it is. The new stops are priced like any change, and need nobody's answer.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from dispatcher.core.commands import SeenAt
-from dispatcher.core.errors import InvalidField
+from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import set_span, set_time, span, timestamp
+from dispatcher.core.times import SECOND, micros, set_span, set_time, span, timestamp
 from dispatcher.languages.reasons import sentence
-from dispatcher.market.changes.decide import draft_edit
-from dispatcher.market.changes.jobs import Edit, edit_job, plan_after
+from dispatcher.market.changes.edits import merged
+from dispatcher.market.changes.jobs import (
+    cheaper,
+    check_edit,
+    check_vehicle,
+    edit_job,
+    metres_between,
+    plan_after,
+)
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import fare_due
-from dispatcher.market.job_model.loads import load_changes
+from dispatcher.market.job_model.loads import last_handover, load_changes
 from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     MOST_STOPS,
+    RETURN,
+    SECOND_ATTEMPT,
+    end_stop,
     is_returning,
-    is_same_door,
+    ordered,
     point_of,
-    progress_of,
-    stops_of,
-    with_stop_reported,
-    with_stops,
+    reach_last_stop,
+    route_of,
+    second_attempt,
+    stop_of,
+    stop_text,
+    stops_passed,
+    unrepeated,
 )
+from dispatcher.market.rounds.plan_checks import Plan
+from dispatcher.market.shared.job_checks import about_field
 from dispatcher.market.state.changes import drop_change
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
-from dispatcher.money.prices import add_waiting
+from dispatcher.market.state.rules import Context
+from dispatcher.market.travel.disclosure import seen_by_client
+from dispatcher.money.prices import add_waiting, set_prices
 from dispatcher.policy.defaults import second_attempt_pause_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -37,16 +57,19 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
 
-RETURN, SECOND_ATTEMPT = job_pb.FOLLOW_UP_KIND_RETURN, job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
 NOBODY_THERE = Reason(code=types_pb.REASON_CODE_NOBODY_THERE)
+# A courier can correct an address by this many metres. The client would pay for a return from further away.
+COURIER_CORRECTS_M = 2000
+# A choice that is reported later than this is priced from the last stop, because the courier has moved on since.
+LATE_CHOICE_US = 60 * SECOND
+
+# --- By the policy
 
 
-def may_follow_up(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> bool:
-    """Return whether a report ends the last stop of a picked-up delivery whose policy has a follow-up left for it."""
+def may_follow_up(state: MarketState, job: job_pb.Job) -> bool:
+    """Return whether the policy lets a job go on after its last stop if goods are left."""
     return (
-        (progress.nobody_there or any(record.nobody_there for record in job.stops))
-        and (progress.nobody_there or progress.step == courier_pb.PROGRESS_STEP_COMPLETED)
-        and job.spec.kind == types_pb.JOB_KIND_DELIVERY
+        job.kind == types_pb.JOB_KIND_DELIVERY
         and job.state == job_pb.JOB_STATE_PICKED_UP
         and bool(state.policy_of(job).jobs.nobody_there.follow_up)
         and not is_returning(job)
@@ -61,86 +84,189 @@ def draft_follow_up(
 
     There are none if all goods are delivered, or if the market cannot serve the longer trip.
     """
-    stops = stops_of(job.spec)
-    records = [*job.stops, job_pb.StopRecord(nobody_there=report.nobody_there)]
-    missed = [number for number, record in enumerate(records, 1) if record.nobody_there and _is_left(stops, number)]
-    if not missed:
+    others = _missed(route_of(job))
+    if not (others or report.nobody_there):
         return False
-    stops[LAST].unloaded.CopyFrom(_load_of_last(job, [stops[number] for number in missed if number < len(records)]))
-    door = SeenAt(*point_of(stops[LAST].place.position), drafts.now_us)
-    before = with_stop_reported(job, LAST, timestamp(at_us), failed=False)
+    before = copied(job)
+    last, route = before.stops[LAST], route_of(before)
+    reach_last_stop(before, timestamp(at_us))
     add_waiting(before, report)
+    last.ClearField("arrive_time")  # otherwise its leg would count as passed, and again as driven
+    # The last stop takes all that is aboard, except for the goods of other doors.
+    for name, change in zip(("persons", "parcels", "weight_grams"), load_changes(job)[LAST], strict=True):
+        setattr(last.unloaded, name, max(-change - sum(getattr(stop.unloaded, name) for stop in others), 0))
+    again = _attempts_by_policy(state, job, [*others, last] if report.nobody_there else others)
+    pause_us = second_attempt_pause_us(state.policy_of(job).jobs.nobody_there) if again else 0
+    door = SeenAt(*point_of(last.place.position), drafts.now_us)
     try:
-        changed = _with_follow_up(state, before, stops, missed, door, at_us)
+        changed = _priced(state, before, route, again or [_return_stop(job)], pause_us, door, drafts.now_us)
     except InvalidField:
         return False
-    _record_report(changed, job, report, at_us)
-    changed.follow_up.fare_minor_units += changed.fare.total.minor_units - before.fare.total.minor_units
-    changed.follow_up.pay_minor_units += changed.pay.total.minor_units - before.pay.total.minor_units
+    ended, following = route_of(changed)[len(route) - 1 :][:2]
+    set_time(ended.arrive_time, micros(job.stops[LAST].arrive_time) or at_us)
+    end_stop(changed, ended, timestamp(at_us), failed=report.nobody_there)
+    ended.nobody_there, ended.reason = report.nobody_there, report.reason
+    if again:
+        set_time(following.after, at_us + pause_us)
     changed.follow_up.paid_cash_minor_units += 0 if report.nobody_there else fare_due(job)
     changed.ClearField("promise_time")
     changed.ClearField("arrival")
-    drop_change(changed, sentence(NOBODY_THERE))
     drafts.add(stop_reported=report)
-    plan = plan_after(state, changed, door, door.time_us)
-    draft_edit(
-        state, Edit(changed, is_minor=False), plan, door, sentence(NOBODY_THERE), drafts
-    ).follow_up = changed.follow_up.kind
+    _draft(state, before, changed, following, lifecycle.RULE, door, drafts)
     return True
 
 
-def _is_left(stops: list[job_pb.Stop], number: int) -> bool:
-    """Return whether goods for a failed stop are aboard: it was not only for loading, and has no later attempt."""
-    stop = stops[number]
-    only_loads = stop.loaded.ByteSize() and not stop.unloaded.ByteSize()
-    return not only_loads and not any(is_same_door(stop, later) for later in stops[number + 1 :])
+def _missed(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
+    """Return the stops whose goods are still aboard because nobody was there. Stops that only load have none."""
+    nobody = (stop for stop in unrepeated(route) if stop.nobody_there)
+    return [stop for stop in nobody if stop.unloaded.ByteSize() or not stop.loaded.ByteSize()]
 
 
-def _load_of_last(job: job_pb.Job, missed: list[job_pb.Stop]) -> types_pb.Load:
-    """Return the load for the last stop: all that is aboard, except for the goods of the ``missed`` stops."""
-    load = types_pb.Load()
-    for name, change in zip(("persons", "parcels", "weight_grams"), load_changes(job)[LAST], strict=True):
-        setattr(load, name, max(-change - sum(getattr(stop.unloaded, name) for stop in missed), 0))
-    return load
-
-
-def _with_follow_up(
-    state: MarketState, job: job_pb.Job, stops: list[job_pb.Stop], missed: list[int], door: SeenAt, at_us: int
-) -> job_pb.Job:
-    """Return the priced job with a second attempt at each of the ``missed`` stops, or else with the return."""
-    rule, first = state.policy_of(job).jobs.nobody_there, stops[FIRST]
-    # Reports cannot name a stop beyond MOST_STOPS.
-    has_room = len(missed) == 1 or len(stops) + len(missed) - 2 <= MOST_STOPS
-    if rule.follow_up != SECOND_ATTEMPT or job.follow_up.kind or not has_room:
-        back = job_pb.Stop(place=first.place, details=first.details if first.HasField("details") else None)
-        changed = edit_job(state, job, with_stops(job.spec, [*stops, back]), door, door.time_us).job
-        changed.follow_up.kind = RETURN
-        return changed
-    again, pause_us = [copied(stops[number]) for number in missed], second_attempt_pause_us(rule)
+def _attempts_by_policy(state: MarketState, job: job_pb.Job, missed: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
+    """Return a second attempt at each ``missed`` stop that has had none, if the policy asks for them."""
+    if state.policy_of(job).jobs.nobody_there.follow_up != job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT:
+        return []
+    tried = {stop.first_attempt_id for stop in job.stops}
+    again = [one for one in map(second_attempt, missed) if one.first_attempt_id not in tried]
     for stop in again:
-        for name in ("after", "before", "hard_window", "loaded"):
-            stop.ClearField(name)
-    # Price the pause as service time. As a wait for the window, it would include every delay so far.
-    priced = copied(again[0])
-    set_span(priced.service_time, span(priced.service_time) + pause_us)
-    changed = edit_job(state, job, with_stops(job.spec, [*stops, priced, *again[1:]]), door, door.time_us).job
-    set_time(again[0].after, at_us + pause_us)
-    changed.spec.CopyFrom(with_stops(job.spec, [*stops, *again]))
-    changed.follow_up.kind = SECOND_ATTEMPT
-    # Each recipient keeps their code.
-    seeds = [job.stops[number - 1].code_seed or number if number <= len(job.stops) else 0 for number in missed]
-    changed.follow_up.code_seed = seeds.pop()
-    for record, seed in zip(changed.stops[len(stops) - 1 :], seeds, strict=True):
-        record.code_seed = seed
+        stop.ClearField("loaded")
+    return again if len(again) == 1 or len(route_of(job)) + len(again) - 2 <= MOST_STOPS else []
+
+
+def _return_stop(job: job_pb.Job) -> job_pb.JobStop:
+    first = job.stops[FIRST]
+    return job_pb.JobStop(
+        purpose=RETURN, place=first.place, details=first.details if first.HasField("details") else None
+    )
+
+
+# --- By the courier or an operator
+
+
+def choose_follow_up(
+    state: MarketState,
+    job: job_pb.Job,
+    stop: job_pb.JobStop,
+    choice: courier_pb.Progress,
+    by: job_pb.Actor,
+    at_us: int,
+    context: Context,
+) -> None:
+    """Draft the job after a ``choice`` to try a ``stop`` again or to return the goods. Raise a DispatchError.
+
+    The fare can only fall, except that the return to the pickup has its usual price. So can the pay, if the courier
+    chooses. If an operator chooses, it follows the trip.
+    """
+    now_us, fixed = context.now_us, max(stops_passed(job), last_handover(job) + 1)
+    present, paused_us = _with_pause_as_priced(job, fixed, at_us)
+    behind, ahead = route_of(job)[:fixed], route_of(present)[fixed:]
+    is_return = choice.step == courier_pb.PROGRESS_STEP_RETURN
+    new = _only_return(job, ahead) if is_return else _attempt_first(job, stop_of(present, stop.stop_id), ahead)
+    shown = None if at_us < now_us - LATE_CHOICE_US else seen_by_client(state, job, context.live.seen(job.courier_id))
+    with about_field("progress.place" if by == lifecycle.COURIER else "completion.place"):
+        dearest = _priced(state, present, behind, new, paused_us, shown, now_us) if is_return else job
+        if choice.HasField("place"):
+            new[FIRST] = merged(state, new[FIRST], job_pb.Stop(place=choice.place), replace=False)
+            if (
+                by == lifecycle.COURIER
+                and not is_return
+                and metres_between(state, stop_of(job, new[FIRST].first_attempt_id or stop.stop_id), new[FIRST])
+                > COURIER_CORRECTS_M
+            ):
+                text = f"is more than {COURIER_CORRECTS_M} m from the ordered place: ask an operator to correct it"
+                raise InvalidField("place", text, "TOO_FAR")
+        check_edit(state, job, [*behind, *new], now_us, by_operator=True)
+        changed = _priced(state, present, behind, new, paused_us, shown, now_us)
+        check_vehicle(state, changed, "place")
+    pay = cheaper(changed.pay, dearest.pay) if by == lifecycle.COURIER else copied(changed.pay)
+    set_prices(changed, cheaper(changed.fare, dearest.fare), pay, job.surge)
+    if (
+        _draft(state, job, changed, route_of(changed)[fixed], by, shown, context).overload
+        and new[FIRST].loaded.ByteSize()
+    ):
+        raise WrongState("NO_ROOM", "the vehicle has no room for the load of this stop", job_id=job.job_id)
+
+
+def _with_pause_as_priced(job: job_pb.Job, index: int, at_us: int) -> tuple[job_pb.Job, int]:
+    """Return a copy of a job with service time in place of the pause before an attempt at ``index`` of its route.
+
+    Also return how many microseconds of that pause have passed at ``at_us``. They stay paid.
+    """
+    present, began_us = copied(job), max(micros(stop.end_time) for stop in job.stops)
+    before, attempt = route_of(present)[index - 1 : index + 1]
+    if attempt.purpose != SECOND_ATTEMPT or (pause_us := micros(attempt.after) - began_us) <= 0:
+        return present, 0
+    attempt.ClearField("after")
+    set_span(before.service_time, span(before.service_time) + pause_us)
+    return present, min(at_us - began_us, pause_us)
+
+
+def _attempt_first(job: job_pb.Job, stop: job_pb.JobStop, ahead: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
+    """Return the stops ``ahead`` after an attempt at a ``stop``. The policy adds the return again if goods are left."""
+    if stop.state == job_pb.STOP_STATE_FAILED:
+        attempt = second_attempt(stop)
+        attempt.is_chosen = True
+    elif stop.purpose == SECOND_ATTEMPT and stop in ahead:
+        attempt = copied(stop)
+        attempt.ClearField("after")
+    else:
+        text = f"{stop_text(stop)} needs no other attempt: name a stop that has failed"
+        raise WrongState("NOT_FAILED", text, job_id=job.job_id)
+    return [attempt, *(one for one in ahead if one.purpose != RETURN and one != stop)]
+
+
+def _only_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
+    """Return the stop that replaces the second attempts ``ahead``, or the return that the job has."""
+    if any(stop.purpose not in (SECOND_ATTEMPT, RETURN) for stop in ahead):
+        text = "goods return after the last ordered stop: serve it first, or report that nobody is there"
+        raise WrongState("NOT_FAILED", text, job_id=job.job_id)
+    return [ahead[LAST] if is_returning(job) else _return_stop(job)]
+
+
+# --- The job with its new stops
+
+
+def _priced(
+    state: MarketState,
+    job: job_pb.Job,
+    behind: list[job_pb.JobStop],
+    ahead: list[job_pb.JobStop],
+    pause_us: int,
+    seen: SeenAt | None,
+    now_us: int,
+) -> job_pb.Job:
+    """Return the priced job whose courier pauses between the stops ``behind`` and those ``ahead``."""
+    # Price the pause as service time. As a wait for a window, it would include every delay so far.
+    paused = copied(ahead[FIRST])
+    if pause_us:
+        set_span(paused.service_time, span(paused.service_time) + pause_us)
+    changed = edit_job(state, job, [*behind, paused, *ahead[1:]], seen, now_us).job
+    following = route_of(changed)[len(behind)]
+    following.ClearField("service_time")
+    following.MergeFrom(job_pb.JobStop(**ordered(ahead[FIRST])))
     return changed
 
 
-def _record_report(changed: job_pb.Job, job: job_pb.Job, report: events_pb.StopReported, at_us: int) -> None:
-    """Record what has happened at the last stop of ``job``, which is an inner stop of ``changed``."""
-    number = len(job.stops) + 1
-    record = changed.stops[number - 1]
-    set_time(record.arrive_time, progress_of(job)[LAST].arrived_us or at_us)
-    set_time(record.end_time, at_us)
-    record.failed, record.nobody_there, record.reason = report.nobody_there, report.nobody_there, report.reason
-    for proof in changed.proofs:
-        proof.stop = proof.stop or number
+def _draft(
+    state: MarketState,
+    job: job_pb.Job,
+    changed: job_pb.Job,
+    following: job_pb.JobStop,
+    by: job_pb.Actor,
+    seen: SeenAt | None,
+    drafts: Drafts,
+) -> Plan:
+    """Draft the ``changed`` job, which goes on with the stop ``following``. Return the plan of its courier."""
+    added = changed.follow_up
+    added.fare_minor_units += changed.fare.total.minor_units - job.fare.total.minor_units
+    added.pay_minor_units += changed.pay.total.minor_units - job.pay.total.minor_units
+    drop_change(changed, sentence(NOBODY_THERE))
+    plan = plan_after(state, changed, seen, drafts.now_us)
+    assert plan is not None, "the job has a courier"
+    kind = job_pb.FOLLOW_UP_KIND_RETURN if following.purpose == RETURN else job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
+    drafts.add(
+        stop_changed=events_pb.StopChanged(
+            job=changed, plan=plan.stops, stop_id=following.stop_id, follow_up=kind, by=by
+        )
+    )
+    return plan

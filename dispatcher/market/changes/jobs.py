@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from math import ceil, inf, isfinite
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import InvalidField, WrongState
@@ -24,29 +24,27 @@ from dispatcher.market.job_model.stops import (
     NEVER,
     deadline_us,
     key_of,
-    places_of,
+    ordered,
     point_of,
-    progress_of,
+    route_of,
     stop_text,
-    stops_of,
     stops_passed,
     wanted_us,
-    with_spec,
-    with_stops,
+    with_route,
 )
 from dispatcher.market.rounds.plan_checks import Plan
 from dispatcher.market.rounds.surge import surge_at
-from dispatcher.market.shared.job_checks import check_job
+from dispatcher.market.shared.job_checks import check_job, check_room_for_stops
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.state.rounds import job_row
 from dispatcher.market.travel.disclosure import seen_by_client
 from dispatcher.market.travel.estimates import move_arrival
-from dispatcher.market.travel.roads import measured_leg, priced_profile
+from dispatcher.market.travel.roads import lacks_route, measured_leg, priced_profile
 from dispatcher.market.travel.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.money.prices import Surge, add_detour, applied_surge, changed_price, price_job, set_prices
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
 
 # Corrections that move places by at most this many metres in total do not affect the courier's work.
 CORRECTION_M = 100
@@ -63,45 +61,44 @@ class Edit(NamedTuple):
     is_minor: bool
 
 
-def check_edit(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int, **how: bool) -> None:
-    """Raise WrongState if ``spec`` changes a stop that the courier has reached. Then ``check_job``, with ``how``."""
-    present, wanted = stops_of(job.spec), stops_of(spec)[:LAST]
-    handover = last_handover(job)
-    if handover and not how.get("by_operator") and wanted[handover : handover + 1] != [present[handover]]:
-        text = f"another courier takes over the job at stop {handover}: keep this stop, as the first open one"
+def check_edit(state: MarketState, job: job_pb.Job, route: Sequence[job_pb.JobStop], now_us: int, **how: bool) -> None:
+    """Raise WrongState if ``route`` changes a stop that the courier has reached. Then ``check_job``, with ``how``."""
+    present, handover = route_of(job), last_handover(job)
+
+    def keeps(index: int) -> bool:
+        return _terms(route[:LAST][index : index + 1], "details") == _terms([present[index]], "details")
+
+    if handover and not how.get("by_operator") and not keeps(handover):
+        text = "another courier takes over the job: keep the stop of the handover, as the first open one"
         raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
-    for number in range(stops_passed(job)):
-        if number >= len(wanted) or _without(present[number], "details") != _without(wanted[number], "details"):
-            which = (
-                "the pickup"
-                if number == FIRST
-                else f"a stop that this change moves or leaves out ({stop_text(number)})"
-            )
+    for index, stop in enumerate(present[: stops_passed(job)]):
+        if not keeps(index):
+            which = f"a stop that this change moves or leaves out ({stop_text(stop)})" if index else "the pickup"
             raise WrongState("STOP_REACHED", f"the courier has already reached {which}", job_id=job.job_id)
-    check_job(state, with_spec(job, spec), now_us, before=job, **how)
+    changed = with_route(job, route)
+    if len(changed.stops) > len(job.stops):
+        check_room_for_stops(changed)
+    check_job(state, changed, now_us, before=job, **how)
 
 
 def edit_job(
     state: MarketState,
     job: job_pb.Job,
-    spec: job_pb.JobSpec,
+    route: Sequence[job_pb.JobStop],
     seen: SeenAt | None,
     now_us: int,
     *,
-    seeds: Sequence[int] = (),
     surge: Surge | None = None,
 ) -> Edit:
-    """Return a copy of the job with a new ``spec``, and with the trip, prices and promise that follow from it.
+    """Return a copy of the job with a new ``route``, and with the trip, prices and promise that follow from it.
 
-    ``seen``: where its client sees its courier. ``seeds``: ``code_seed`` for each of ``spec.stops``, if they change.
+    ``seen``: where its client sees its courier.
     ``surge``: that of an earlier quote. Raises InvalidField for a trip that cannot be served or priced. For other
     rules, call ``check_edit`` first.
     """
-    changed = with_spec(job, spec)
-    for record, seed in zip(changed.stops, seeds, strict=False):
-        record.code_seed = seed
+    changed = with_route(job, route)
     surge = surge or _surge_after(state, job, changed, now_us)
-    corrected = job.corrected_metres + _corrected_metres(state, job.spec, spec)
+    corrected = job.corrected_metres + _corrected_metres(state, job, changed)
     is_minor = corrected <= CORRECTION_M and surge.percent == applied_surge(job).percent
     if is_minor:
         changed.corrected_metres = ceil(corrected)
@@ -114,26 +111,26 @@ def edit_job(
     return Edit(changed, is_minor)
 
 
-def metres_between(state: MarketState, start: job_pb.Stop, end: job_pb.Stop) -> float:
+def metres_between(state: MarketState, start: job_pb.JobStop, end: job_pb.JobStop | job_pb.Stop) -> float:
     """Return how far two stops are apart. On roads it is the straight line, which no one-way street makes longer."""
     here, there = _point(start), _point(end)
-    return one_great_circle_m(*here, *there) if state.roads.profiles else _leg(state, job_pb.JobSpec(), here, there)[0]
+    return one_great_circle_m(*here, *there) if state.roads.profiles else _leg(state, job_pb.Job(), here, there)[0]
 
 
-def _point(stop: job_pb.Stop) -> Point:
+def _point(stop: job_pb.JobStop | job_pb.Stop) -> Point:
     return point_of(stop.place.position)
 
 
-def _leg(state: MarketState, spec: job_pb.JobSpec, start: Point, end: Point) -> tuple[float, float]:
+def _leg(state: MarketState, job: job_pb.Job, start: Point, end: Point) -> tuple[float, float]:
     if start == end:
         return 0.0, 0.0
-    return measured_leg(state, start, end, priced_profile(state.roads, spec), state.time_us)[:2]
+    return measured_leg(state, start, end, priced_profile(state.roads, job), state.time_us)[:2]
 
 
-def _corrected_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.JobSpec) -> float:
+def _corrected_metres(state: MarketState, before: job_pb.Job, after: job_pb.Job) -> float:
     """Return how far a change moves places if it corrects only places and instructions, otherwise infinity."""
-    old, new = stops_of(before), stops_of(after)
-    if [_without(stop, "place", "details") for stop in old] != [_without(stop, "place", "details") for stop in new]:
+    old, new = route_of(before), route_of(after)
+    if _terms(old, "place", "details") != _terms(new, "place", "details"):
         return inf
     # A route can be shorter than the straight line, because a router moves its ends to streets.
     return sum(
@@ -142,12 +139,13 @@ def _corrected_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.
     )
 
 
-def _without(stop: job_pb.Stop, *names: str) -> job_pb.Stop:
-    return job_pb.Stop(**{field.name: value for field, value in stop.ListFields() if field.name not in names})
+def _terms(stops: Iterable[job_pb.JobStop], *without: str) -> list[tuple[int, dict[str, Any]]]:
+    """Return the id of each stop and what is ordered there, to compare routes."""
+    return [(stop.stop_id, ordered(stop, *without)) for stop in stops]
 
 
 def _start(job: job_pb.Job) -> Point:
-    return point_of(places_of(job.spec)[FIRST].position)
+    return point_of(job.stops[FIRST].place.position)
 
 
 def courier_position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) -> Point:
@@ -159,9 +157,9 @@ def courier_position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) 
     if job.state not in lifecycle.HELD:
         return _start(job)
     shown = shown or SeenAt(*point_of(state.last_position(job.courier_id, None)), 0)
-    for place, stop in reversed(list(zip(places_of(job.spec), progress_of(job), strict=True))):
-        if at_us := max(stop.arrived_us, 0 if stop.failed else stop.ended_us):
-            point = point_of(place.position)
+    for stop in reversed(job.stops):
+        if at_us := micros(stop.end_time if stop.state == job_pb.STOP_STATE_SERVED else stop.arrive_time):
+            point = _point(stop)
             if at_us > shown.time_us or seen_by_client(state, job, SeenAt(*point, shown.time_us)) == shown:
                 return point
             break
@@ -192,14 +190,14 @@ def _price(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point
     present, policy = copied(job), state.policy_of(job)
     driven = driven_since_last_stop(state, job, here, now_us) if job.state == lifecycle.PICKED_UP else None
     fill_trip(state, changed, max(now_us, wanted_us(changed)), driven)
-    rates = state.rules_of(job).rates.get(job.spec.kind)
+    rates = state.rules_of(job).rates.get(job.kind)
     if rates is None:  # a policy without ``keeps_terms`` has replaced the job's
         return
     # The present stops may have lost their route, which can be the very reason for the change.
     with suppress(InvalidField):
         fill_trip(state, present, max(now_us, wanted_us(job)), driven)
     old, new = (
-        job_pb.Job(spec=one.spec, trip_distance_metres=one.trip_distance_metres, trip_duration=one.trip_duration)
+        job_pb.Job(stops=one.stops, trip_distance_metres=one.trip_distance_metres, trip_duration=one.trip_duration)
         for one in (present, changed)
     )
     price_job(old, *rates, policy, applied_surge(job))
@@ -218,8 +216,10 @@ def _detour(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Poin
     """
     if job.state != lifecycle.ASSIGNED:
         return 0, 0
-    start = here if key_of(state.couriers[job.courier_id].plan[0]) == (job.job_id, FIRST) else _start(job)
-    (old_m, old_s), (new_m, new_s) = (_leg(state, job.spec, start, _start(one)) for one in (job, changed))
+    start = (
+        here if key_of(state.couriers[job.courier_id].plan[0]) == state.visits[job.job_id][FIRST].key else _start(job)
+    )
+    (old_m, old_s), (new_m, new_s) = (_leg(state, job, start, _start(one)) for one in (job, changed))
     if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
         return 0, 0  # the check of the plan refuses a pickup without a route
     return round(new_m - old_m), round(new_s - old_s)
@@ -256,8 +256,8 @@ def least_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
 
 def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     """Promise the arrival that the market would promise if the job were placed now, or at its requested pickup time."""
-    *stops, last = stops_of(job.spec)
-    fresh = with_spec(job, with_stops(job.spec, [*stops, _without(last, "before")]))
+    fresh = copied(job)
+    fresh.stops[LAST].ClearField("before")
     _set_promise(job, promised_us(fresh, state.rules_of(job), max(now_us, wanted_us(job))))
 
 
@@ -284,9 +284,11 @@ def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int)
         promise_from_now(state, job, now_us)
 
 
-def expected_us(job: job_pb.Job, number: int, plan: Iterable[job_pb.PlanStop]) -> int:
-    """Return when a plan expects a stop of a job, in market time, or 0."""
-    return next((micros(stop.expected_time) for stop in plan if key_of(stop) == (job.job_id, number)), 0)
+def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> int:
+    """Return when a plan expects the FIRST or the LAST stop of a job, in market time, or 0."""
+    return next(
+        (micros(stop.expected_time) for stop in plan if key_of(stop)[:2] == (job.job_id, job.stops[end].stop_id)), 0
+    )
 
 
 def announce_pickup(state: MarketState, changed: job_pb.Job, plan: Plan, seen: SeenAt | None) -> None:
@@ -301,6 +303,19 @@ def announce_pickup(state: MarketState, changed: job_pb.Job, plan: Plan, seen: S
 
 def bars_vehicle(state: MarketState, changed: job_pb.Job) -> bool:
     """Return whether a zone at a new stop does not allow the vehicle of the job's courier."""
-    before, after = (job_row(job, state.job_rules, state.zones) for job in (state.jobs[changed.job_id], changed))
+    before, after = (one.job_row(changed.job_id) for one in (state, state.supposing(changed)))
     vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
     return bool(after.barred_vehicles & ~before.barred_vehicles & int(vehicle))
+
+
+def check_vehicle(state: MarketState, changed: job_pb.Job, field: str) -> None:
+    """Raise InvalidField for ``field`` if the vehicle of the job's courier cannot get to a new stop."""
+    if bars_vehicle(state, changed):
+        raise InvalidField(field, "lies in a zone that does not allow the vehicle of the job's courier", "ZONE")
+    if lacks_route(state, changed):
+        raise InvalidField(field, "cannot be reached with the vehicle of the job's courier", "NO_WAY")
+
+
+def cheaper(*prices: types_pb.Price) -> types_pb.Price:
+    """Return a copy of the lowest of some prices; the first one in a tie."""
+    return copied(min(prices, key=lambda price: price.total.minor_units))

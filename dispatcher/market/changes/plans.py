@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from dispatcher.market.job_model.stops import is_open, key_of, keys_of
+from dispatcher.market.job_model.stops import key_of, keys_of
 from dispatcher.market.rounds.plan_checks import Plan, PlanProblem, PlanViolation
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -34,7 +34,7 @@ def changed_plan(state: MarketState, before: job_pb.Job, job: job_pb.Job, moved:
     stops = [key_of(stop) for stop in courier.plan]
     known = _amounts(PlanProblem.holding(state, before, stops, moved, now_us).plan().broken)
     others = [stop for stop in stops if stop.job_id != job.job_id]
-    own = [stop for stop in keys_of(job) if is_open(job, stop.number)]
+    own = keys_of(job)
     return PlanProblem.holding(state, job, [*others, *own], moved, now_us).best(
         orders(len(others), (len(own),), Insertion.INSERT, 0),
         lambda checked: _worse(checked, known),

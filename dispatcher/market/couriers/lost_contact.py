@@ -12,7 +12,7 @@ from dispatcher.core.times import micros, span, timestamp
 from dispatcher.languages.reasons import sentence
 from dispatcher.market.couriers.shifts import end_shift, picked_up_jobs, release_work
 from dispatcher.market.job_model.lifecycle import SILENT, Step, next_state
-from dispatcher.market.job_model.stops import LAST, key_of
+from dispatcher.market.job_model.stops import FIRST, LAST, key_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.plans import left_us
@@ -51,10 +51,10 @@ def lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
 def _expected_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id: str) -> int:
     """Return when the courier is expected to leave the drop-off, market time in microseconds."""
     for stop in courier.plan:
-        if key_of(stop) == (job_id, LAST):
+        if key_of(stop) == state.visits[job_id][LAST].key:
             return left_us(state, stop)
     job = state.jobs[job_id]
-    return micros(job.pickup_time) + span(job.trip_duration)
+    return micros(job.stops[FIRST].end_time) + span(job.trip_duration)
 
 
 def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:

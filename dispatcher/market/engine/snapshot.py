@@ -17,9 +17,9 @@ from dispatcher.market.state.couriers import NOWHERE, next_notice_us
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.demand import DemandHistory
 from dispatcher.market.state.devices import Access
-from dispatcher.market.state.jobs import StopDelays, open_stops
+from dispatcher.market.state.jobs import StopDelays, awaited_stops
 from dispatcher.market.state.market import ClosedOffer, KeptRequest, MarketState
-from dispatcher.market.state.rounds import Exclusion, job_row
+from dispatcher.market.state.rounds import Exclusion
 from dispatcher.market.state.series import SeriesBook
 from dispatcher.market.travel import plans
 from dispatcher.money import surge
@@ -214,11 +214,13 @@ def _restore_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
 
 def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.jobs = {job.job_id: job for job in saved.jobs}
-    for job_id in state.jobs:
+    for job_id, job in state.jobs.items():
         state.client_jobs.note(job_id)
+        if job.state not in lifecycle.TERMINAL:
+            state.read_stops(job)
     state.offers = {offer.offer_id: offer for offer in saved.offers}
     state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
-    state.queue = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in saved.queued_job_ids}
+    state.queue = {job_id: state.job_row(job_id) for job_id in saved.queued_job_ids}
     state.truncated = tuple(saved.truncated_job_ids)
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in saved.interrupted)
@@ -249,7 +251,7 @@ def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
         columns.start_longitude_e7[number] = row.start_longitude_e7 if known_start else NOWHERE
         if courier.plan:
             columns.set_plan(number, *plans.end_of(state, courier))
-            stops = open_stops(courier.plan, saved.delays.spare_s)
+            stops = awaited_stops(courier.plan, saved.delays.spare_s)
             state.delays.change_plan(number, stops, state.delays.as_of_us)
         if courier.HasField("silent_since"):
             state.silent[courier.courier_id] = None

@@ -9,6 +9,7 @@ from itertools import product
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import value_name
+from dispatcher.market.job_model.stops import reopen_stops
 from dispatcher.money.prices import detour_amount
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -133,6 +134,8 @@ _ADVICE = {
     **dict.fromkeys(product((ASSIGNED, AT_PICKUP), (Step.REACH_DROPOFF, Step.COMPLETE)), ". Report PICKED_UP first"),
 }
 
+# Reports that choose how a job goes on after a failed stop. They change its stops, and not its state.
+FOLLOW_UP_STEPS = (courier_pb.PROGRESS_STEP_TRY_AGAIN, courier_pb.PROGRESS_STEP_RETURN)
 # The step for each progress report. FAILED has none: it releases the job before the pickup, and fails it after.
 PROGRESS_STEPS = complete(
     {
@@ -144,7 +147,7 @@ PROGRESS_STEPS = complete(
     },
     numbers_of(courier_pb.ProgressStep),
     "steps of a job by what a courier reports",
-    without={courier_pb.PROGRESS_STEP_FAILED},
+    without={courier_pb.PROGRESS_STEP_FAILED, *FOLLOW_UP_STEPS},
 )
 
 
@@ -177,6 +180,7 @@ def requeued(job: job_pb.Job) -> events_pb.JobQueued:
     """Return the event that brings an expired job back to the queue."""
     event = events_pb.JobQueued(job_id=job.job_id, job=job)
     event.job.state = next_state(job, Step.QUEUE)
+    reopen_stops(event.job)
     for name in ("end_time", "ended_by", "end_reason"):
         event.job.ClearField(name)
     return event

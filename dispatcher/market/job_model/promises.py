@@ -6,18 +6,8 @@ from collections.abc import Sequence
 
 from dispatcher.core.times import LATEST_US, micros, rounded_us
 from dispatcher.market.job_model.parameters import JobRules
-from dispatcher.market.job_model.schedule import Trip, paced_us
-from dispatcher.market.job_model.stops import (
-    FIRST,
-    LAST,
-    NEVER,
-    Visit,
-    deadline_us,
-    legs_of,
-    ready_us,
-    visits_of,
-    wanted_us,
-)
+from dispatcher.market.job_model.schedule import Trip, Visit, legs_of, paced_us, visits_of
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, deadline_us, ready_us, wanted_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -66,7 +56,7 @@ def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] =
     """
     visits = visits or visits_of(job, rules.usual_service_us)
     latest_us = visits[FIRST].before_us
-    if job.spec.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
+    if job.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
         latest_us = trip_of(job, rules).latest_start_us
     return visits[FIRST].after_us if latest_us == NEVER else max(latest_us, visits[FIRST].after_us)
 
@@ -79,15 +69,15 @@ def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:
     return Trip.of(hard, paced_us(legs_of(job)), wanted_us(job)).latest_start_us
 
 
-def limits_us(job: job_pb.Job, rules: JobRules, number: int, visit: Visit) -> tuple[int, int]:
+def limits_us(job: job_pb.Job, rules: JobRules, visit: Visit) -> tuple[int, int]:
     """Return the time after which a stop cannot be served, and the time after which it is late. Each may be NEVER.
 
     Only a hard window makes a stop impossible. A pickup without a window is late after the time that the policy
     promises, which leaves time for the windows of later stops.
     """
-    due_us = promise_us(job) if number == LAST else visit.before_us
+    due_us = promise_us(job) if visit.rank == LAST else visit.before_us
     within_us = None if rules.promise is None else rules.promise.pickup_within_us
-    if number == FIRST and due_us == NEVER and within_us is not None:
+    if visit.rank == FIRST and due_us == NEVER and within_us is not None:
         due_us = max(visit.after_us + within_us, patient_until_us(job, rules))
     return visit.closes_us, due_us
 

@@ -1,4 +1,4 @@
-"""Compute when each stop is reached, begun and left.
+"""Read the stops of a job as plain numbers, and compute when each stop is reached, begun and left.
 
 Only ``schedule`` computes these times. Price, pay, offer, promise, reservation, expiry and ETA differ only in
 the legs and the start that they give it. ``matching.schedule`` computes the same for many routes at once.
@@ -6,13 +6,118 @@ the legs and the start that they give it. ``matching.schedule`` computes the sam
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from math import nan
 from typing import NamedTuple
 
-from dispatcher.core.times import SECOND, rounded_us
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, Leg, Visit
+from dispatcher.core.times import SECOND, micros, rounded_us, span
+from dispatcher.market.job_model.stops import BETWEEN, FIRST, LAST, NEVER, StopKey, ready_us, route_of, wanted_us
 from geo.travel.models import TravelTime
 from geo.units import Point
+from gig.v1 import job_pb2 as job_pb
+
+# --- Stops as plain numbers
+
+
+class Visit(NamedTuple):
+    """Where and when a stop is served. Times are market time, and all values are in microseconds.
+
+    ``after_us``, ``before_us``: the window; 0 and NEVER without one. ``service_us``: how long the stop takes by the
+    client's order, or None. ``setup_us``: from the arrival until the stop can begin. ``stay_us``: from then until the
+    courier leaves. ``is_hard``: whether the client has marked the end of the window as a hard limit. ``learned_us``:
+    the part of the stay that the market has learned (see ``visits_of``). ``rank``: its index in the route of
+    its job, which is FIRST, 1, 2, … or LAST.
+    """
+
+    point: Point
+    after_us: int
+    before_us: int
+    service_us: int | None
+    setup_us: int
+    stay_us: int
+    is_hard: bool = False
+    learned_us: int = 0
+    key: StopKey = StopKey("", 0, BETWEEN)
+    rank: int = 1
+
+    @property
+    def closes_us(self) -> int:
+        """The time after which the stop must not be served: the end of a hard window, or NEVER."""
+        return self.before_us if self.is_hard else NEVER
+
+    @property
+    def service_s(self) -> float:
+        """The ordered or learned service time as rounds take it: in seconds, or NaN."""
+        if self.learned_us:
+            return (self.setup_us + self.stay_us) / SECOND
+        return nan if self.service_us is None else self.service_us / SECOND
+
+
+def ranked(job: job_pb.Job) -> Iterator[tuple[int, job_pb.JobStop]]:
+    """Yield the stops of a job's route, each after its index: FIRST, 1, 2, … and LAST."""
+    route = route_of(job)
+    return zip((*range(len(route) - 1), LAST), route, strict=True)
+
+
+def visits_of(job: job_pb.Job, usual_us: tuple[int, int], *, expected: bool = False) -> list[Visit]:
+    """Return the visits of a job's route. The first one opens when the job is placed, unless it has a window.
+
+    ``usual_us``: how long the first stop and each later one take by the travel model. A stop begins halfway through it.
+    ``expected``: as rounds, plans and ETAs expect them, and not as they are ordered and priced. The first one then
+    opens when the goods are ready, and stops take as long as the market has learned.
+    """
+    visits, opens_us = [], ready_us(job) if expected else wanted_us(job)
+    for rank, stop in ranked(job):
+        position, takes_us = stop.place.position, usual_us[rank != FIRST]
+        service_us = span(stop.service_time) if stop.HasField("service_time") else None
+        learned_us = stop.usual_duration.seconds * SECOND if expected and service_us is None else 0
+        setup_us = takes_us // 2
+        visits.append(
+            Visit(
+                (position.latitude, position.longitude),
+                opens_us if rank == FIRST else micros(stop.after),
+                micros(stop.before) if stop.HasField("before") else NEVER,
+                service_us,
+                setup_us,
+                takes_us - setup_us + learned_us if service_us is None else max(service_us - setup_us, 0),
+                stop.hard_window,
+                learned_us,
+                StopKey(job.job_id, stop.stop_id, stop.purpose),
+                rank,
+            )
+        )
+    return visits
+
+
+def ordered_until_us(visits: Iterable[Visit]) -> int:
+    """Return until when a courier may spend ordered time at these stops: the last opening, or NEVER with a service."""
+    return max([visit.after_us if visit.service_us is None else NEVER for visit in visits])
+
+
+class Leg(NamedTuple):
+    """The route from the stop before: whole metres and whole seconds."""
+
+    metres: int
+    seconds: int
+
+
+def legs_of(job: job_pb.Job) -> list[Leg]:
+    """Return the leg to each stop of the route, as priced. The first stop has a leg of length 0."""
+    return [Leg(stop.distance_metres, stop.duration.seconds) for stop in route_of(job)]
+
+
+def set_legs(job: job_pb.Job, legs: Sequence[Leg], trip_s: int) -> None:
+    """Record the leg to each stop of the route, and the seconds of the whole trip with its stops."""
+    for stop, leg in zip(route_of(job), legs, strict=True):
+        stop.distance_metres, stop.duration.seconds = leg
+    job.trip_distance_metres, driving_s = map(sum, zip(*legs, strict=True))
+    job.trip_duration.seconds = trip_s
+    job.ClearField("stop_duration")
+    if trip_s != driving_s:
+        job.stop_duration.seconds = trip_s - driving_s
+
+
+# --- Times
 
 
 class Times(NamedTuple):
@@ -57,7 +162,7 @@ def paced_us(legs: Iterable[Leg], pace: float = 1.0) -> list[int]:
     return [round(leg.seconds * SECOND * pace) for leg in legs]
 
 
-def in_one_visit(visits: Sequence[Visit], numbers: Sequence[int]) -> list[Visit]:
+def in_one_visit(visits: Sequence[Visit]) -> list[Visit]:
     """Return the visits for a courier who collects the jobs of one place together.
 
     Pickups that follow each other there begin when all are ready, and last as long as the longest one.
@@ -65,7 +170,7 @@ def in_one_visit(visits: Sequence[Visit], numbers: Sequence[int]) -> list[Visit]
     joined, first = list(visits), 0
     for index in range(1, len(joined)):
         before, visit = joined[index - 1], joined[index]
-        if numbers[index - 1] != FIRST or numbers[index] != FIRST or before.point != visit.point:
+        if before.rank != FIRST or visit.rank != FIRST or before.point != visit.point:
             first = index
             continue
         joined[index - 1] = before._replace(stay_us=0)

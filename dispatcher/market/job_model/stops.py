@@ -1,288 +1,234 @@
-"""A job is a list of stops, which its courier makes in order.
+"""A job is one list of stops, each with an id and a purpose. A stop is added or marked, and never deleted.
 
-A JobSpec gives the first and the last stop fields of their own, such as ``pickup`` and ``dropoff_after``. Only this
-module knows them. The rest of the market reads and writes lists, and names a stop by its number, which is its index in
-these lists: FIRST, 1, 2, … and LAST.
+The route of a job is that list without the removed stops. It always has the first and the last stop.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from functools import reduce
-from itertools import product
-from math import nan
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, set_time, span
-from dispatcher.market.job_model import lifecycle
-from geo.travel.models import one_great_circle_m
-from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
+from dispatcher.core.times import micros, set_time, span
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Numbers of stops
-
+# Indexes of a list of stops.
 FIRST, LAST = 0, -1
-# Stops between the pickup and the drop-off.
+# The ids of the ordered pickup and drop-off. Other stops count from 1.
+PICKUP_ID, DROPOFF_ID = 100, 200
+# How many stops a client can order between the pickup and the drop-off.
 MOST_STOPS = 8
 # Later than all times of a market. It means that there is no limit.
 NEVER = 2**62
-_KINDS = {FIRST: job_pb.STOP_KIND_PICKUP, LAST: job_pb.STOP_KIND_DROPOFF}
-_STEPS_AT_FIRST = (
-    courier_pb.PROGRESS_STEP_ARRIVED,
-    courier_pb.PROGRESS_STEP_PICKED_UP,
-    courier_pb.PROGRESS_STEP_NO_SHOW,
-)
-_NAMES = {FIRST: "pickup", LAST: "drop-off"}
+# A corrected pin stays within this many metres of its place.
+SAME_PLACE_M = 100
+
+PICKUP, DROPOFF, BETWEEN = job_pb.STOP_PURPOSE_PICKUP, job_pb.STOP_PURPOSE_DROPOFF, job_pb.STOP_PURPOSE_BETWEEN
+SECOND_ATTEMPT, RETURN = job_pb.STOP_PURPOSE_SECOND_ATTEMPT, job_pb.STOP_PURPOSE_RETURN
+HANDOVER = job_pb.STOP_PURPOSE_HANDOVER
+_NAMES = {
+    PICKUP: "pickup",
+    DROPOFF: "drop-off",
+    SECOND_ATTEMPT: "second attempt",
+    RETURN: "return",
+    HANDOVER: "handover",
+}
+
+# --- Finding stops
+
+
+def route_of(job: job_pb.Job) -> list[job_pb.JobStop]:
+    """Return the stops that are not removed, in order. They are parts of ``job``, not copies."""
+    return [stop for stop in job.stops[:] if stop.state != job_pb.STOP_STATE_REMOVED]
+
+
+def open_stops(job: job_pb.Job) -> list[job_pb.JobStop]:
+    """Return the stops that are still to make, in order."""
+    return [stop for stop in job.stops[:] if stop.state == job_pb.STOP_STATE_OPEN]
+
+
+def stop_of(job: job_pb.Job, stop_id: int, field: str = "stop") -> job_pb.JobStop:
+    """Return the stop with an id. Raise InvalidField for ``field`` if the job has none."""
+    for stop in job.stops:
+        if stop.stop_id == stop_id:
+            return stop
+    ids = ", ".join(str(stop.stop_id) for stop in route_of(job))
+    raise InvalidField(field, f"must be the id of a stop of job {job.job_id!r}: {ids}", "NO_SUCH_STOP")
+
+
+def latest_attempt(job: job_pb.Job, stop: job_pb.JobStop) -> job_pb.JobStop:
+    """Return the last attempt at a stop on the job's route, or the stop itself if it has no other."""
+    if stop.state == job_pb.STOP_STATE_OPEN:
+        return stop
+    first_id = stop.first_attempt_id or stop.stop_id
+    return next((one for one in reversed(route_of(job)) if first_id in (one.stop_id, one.first_attempt_id)), stop)
+
+
+def unrepeated(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
+    """Return the failed stops of a route that have no later attempt."""
+    latest = {stop.first_attempt_id or stop.stop_id: stop for stop in route}
+    return [stop for stop in latest.values() if stop.state == job_pb.STOP_STATE_FAILED]
+
+
+def dropoff_of(job: job_pb.Job) -> job_pb.JobStop:
+    """Return the ordered drop-off, or the latest attempt at it."""
+    return latest_attempt(job, next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST]))
+
+
+def stop_text(stop: job_pb.JobStop | job_pb.PlanStop) -> str:
+    """Return the name of a stop, for people."""
+    return _NAMES.get(stop.purpose, f"stop {stop.stop_id}")
+
+
+def point_of(position: types_pb.Position) -> tuple[float, float]:
+    """Return the latitude and longitude of a position."""
+    return position.latitude, position.longitude
+
+
+def points_of(job: job_pb.Job) -> list[tuple[float, float]]:
+    """Return the latitude and longitude of each stop of the route."""
+    return [point_of(stop.place.position) for stop in route_of(job)]
+
+
+# --- Stops in plans
 
 
 class StopKey(NamedTuple):
-    """Identifies a stop in a plan."""
+    """A stop of a plan, without its time."""
 
     job_id: str
-    number: int
-
-
-def number_of(kind: job_pb.StopKind, between: int) -> int:
-    """Return the number of a stop that the contract names by its kind and its place in ``JobSpec.stops``."""
-    return FIRST if kind == job_pb.STOP_KIND_PICKUP else LAST if kind == job_pb.STOP_KIND_DROPOFF else between
+    stop_id: int
+    purpose: job_pb.StopPurpose
 
 
 def key_of(stop: job_pb.PlanStop) -> StopKey:
     """Return the key of a stop in a plan."""
-    return StopKey(stop.job_id, number_of(stop.kind, stop.number))
+    return StopKey(stop.job_id, stop.stop_id, stop.purpose)
+
+
+def keys_of(job: job_pb.Job) -> list[StopKey]:
+    """Return the keys of the open stops in order."""
+    return [StopKey(job.job_id, stop.stop_id, stop.purpose) for stop in open_stops(job)]
 
 
 def plan_stop(key: StopKey, expected_us: int | None = None) -> job_pb.PlanStop:
     """Return a stop of a plan. ``expected_us``: when it begins, in market time."""
-    kind = _KINDS.get(key.number, job_pb.STOP_KIND_BETWEEN)
-    stop = job_pb.PlanStop(job_id=key.job_id, kind=kind, number=max(key.number, 0))
+    stop = job_pb.PlanStop()
+    stop.job_id, stop.stop_id, stop.purpose = key
     if expected_us is not None:
         set_time(stop.expected_time, expected_us)
     return stop
 
 
-def stop_numbers(spec: job_pb.JobSpec) -> list[int]:
-    """Return the numbers of all stops in order."""
-    return [*range(len(spec.stops) + 1), LAST]
+# --- Changing the route
 
 
-def keys_of(job: job_pb.Job) -> list[StopKey]:
-    """Return the keys of all stops in order."""
-    return [StopKey(job.job_id, number) for number in stop_numbers(job.spec)]
+def ordered(stop: Message, *without: str) -> dict[str, Any]:
+    """Return the fields of a stop that a client can order and that are set, by name."""
+    names = job_pb.Stop.DESCRIPTOR.fields_by_name
+    return {
+        field.name: value for field, value in stop.ListFields() if field.name in names and field.name not in without
+    }
 
 
-def reported_stop(step: courier_pb.ProgressStep, between: int) -> int:
-    """Return the number of the stop that a report is about. FAILED without a stop counts for the last one."""
-    return between or (FIRST if step in _STEPS_AT_FIRST else LAST)
+def second_attempt(stop: job_pb.JobStop) -> job_pb.JobStop:
+    """Return a new stop that repeats a failed one, without its window."""
+    return job_pb.JobStop(
+        purpose=SECOND_ATTEMPT,
+        first_attempt_id=stop.first_attempt_id or stop.stop_id,
+        code_seed=stop.code_seed or str(stop.stop_id),
+        **ordered(stop, "after", "before", "hard_window"),
+    )
 
 
-def stop_text(number: int) -> str:
-    """Return the name of a stop, for people."""
-    return _NAMES.get(number, f"stop {number}")
+def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
+    """Return a copy of a job with another route. Every change of stops passes through here.
 
-
-# --- Stops as the client ordered them
-
-# Where a JobSpec has the fields of its first and its last Stop.
-_FIELDS: dict[int, dict[str, str]] = {
-    FIRST: {
-        "place": "pickup",
-        "after": "pickup_after",
-        "before": "pickup_before",
-        "service_time": "pickup_service_time",
-        "loaded": "load",
-        "details": "content.pickup",
-    },
-    LAST: {
-        "place": "dropoff",
-        "after": "dropoff_after",
-        "before": "dropoff_before",
-        "service_time": "dropoff_service_time",
-        "details": "content.dropoff",
-    },
-}
-_HARD = {FIRST: "hard_pickup_window", LAST: "hard_dropoff_window"}
-
-
-def stops_of(spec: job_pb.JobSpec) -> list[job_pb.Stop]:
-    """Return copies of all stops."""
-    first, last = (job_pb.Stop(proof=proof_of(spec, number)) for number in (FIRST, LAST))
-    stops = [first, *map(copied, spec.stops), last]
-    last.collect_minor_units = spec.collect_minor_units
-    for number, fields in _FIELDS.items():
-        if getattr(spec, _HARD[number]):
-            stops[number].hard_window = True
-        for name, path in fields.items():
-            record, field = _holder(spec, path)
-            if record.HasField(field):
-                getattr(stops[number], name).CopyFrom(getattr(record, field))
-    return stops
-
-
-def with_stops(spec: job_pb.JobSpec, stops: Sequence[job_pb.Stop]) -> job_pb.JobSpec:
-    """Return a copy of a spec with other stops, at least two. The last one unloads everything, whatever it says."""
-    changed = copied(spec)
-    changed.needs_pickup_code, changed.proof = stops[FIRST].proof == job_pb.PROOF_KIND_CODE, stops[LAST].proof
-    changed.collect_minor_units = stops[LAST].collect_minor_units
+    New stops get an id. Known ones keep their record, and are marked as removed if the route lacks them. A courier who
+    has arrived at a stop is en route again if it moves, or if other stops come before it. The trip is not
+    measured again.
+    """
+    changed, known, next_id = copied(job), {stop.stop_id: stop for stop in job.stops}, len(job.stops) - 1
     del changed.stops[:]
-    changed.stops.extend(stops[1:-1])
-    for number, fields in _FIELDS.items():
-        setattr(changed, _HARD[number], stops[number].hard_window)
-        for name, path in fields.items():
-            record, field = _holder(changed, path)
-            if stops[number].HasField(name):
-                getattr(record, field).CopyFrom(getattr(stops[number], name))
-            elif record.HasField(field):
-                record.ClearField(field)
+    for wanted in route:
+        changed.stops.append(known.get(wanted.stop_id, wanted))
+        stop = changed.stops[LAST]
+        if known.pop(wanted.stop_id, None) is None:
+            stop.stop_id, stop.state, next_id = next_id, job_pb.STOP_STATE_OPEN, next_id + 1
+        for name in ordered(stop):
+            stop.ClearField(name)
+        stop.MergeFrom(job_pb.JobStop(code_seed=wanted.code_seed, **ordered(wanted)))
+    for ahead, stop in enumerate(open_stops(changed)):
+        if stop.HasField("arrive_time") and (ahead or stop.place.position != stop_of(job, stop.stop_id).place.position):
+            stop.ClearField("arrive_time")
+    for index, stop in enumerate(job.stops):
+        if stop.stop_id in known:
+            removed = copied(stop)
+            removed.state = job_pb.STOP_STATE_REMOVED
+            changed.stops.insert(min(index, len(changed.stops) - 1), removed)
+    if route[FIRST].after != job.stops[FIRST].after:  # the client's new time replaces what was expected
+        for field in ("estimated_ready_time", "ready_time", "ready_report_time"):
+            changed.ClearField(field)
     return changed
 
 
-def with_later_windows(spec: job_pb.JobSpec, delay_us: int) -> job_pb.JobSpec:
-    """Return a copy of a spec in which all times of all stops are later by the same microseconds."""
-    stops = stops_of(spec)
-    for stop, bound in product(stops, ("after", "before")):
-        if stop.HasField(bound):
-            set_time(getattr(stop, bound), micros(getattr(stop, bound)) + delay_us)
-    return with_stops(spec, stops)
+# --- Progress at the stops
 
 
-def _holder(spec: job_pb.JobSpec, path: str) -> tuple[Any, str]:
-    """Return the message that has the last field of a path, and the name of that field."""
-    *parents, field = path.split(".")
-    return reduce(getattr, parents, spec), field
+def end_stop(job: job_pb.Job, stop: job_pb.JobStop, at: Timestamp, *, failed: bool = False) -> None:
+    """Record that the courier has served a stop of a job or has given it up, in place."""
+    job.state = job_pb.JOB_STATE_PICKED_UP
+    stop.state = job_pb.STOP_STATE_FAILED if failed else job_pb.STOP_STATE_SERVED
+    stop.end_time.CopyFrom(at)
 
 
-def field_of(number: int, name: str) -> str:
-    """Return where a request has a field of a stop, for errors. ``name``: a path in Stop, like "place.position"."""
-    if number not in _FIELDS:
-        return f"spec.stops[{number - 1}].{name}"
-    head, dot, rest = name.partition(".")
-    return f"spec.{_FIELDS[number].get(head, head)}{dot}{rest}"
+def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
+    """End the stops before the last one whose reports the app has skipped, in place. Return whether there are any."""
+    skipped = [stop for stop in job.stops[:LAST] if stop.state == job_pb.STOP_STATE_OPEN]
+    for stop in skipped:
+        end_stop(job, stop, at)
+    return bool(skipped)
 
 
-def places_of(spec: job_pb.JobSpec) -> list[types_pb.Place]:
-    """Return the places of all stops. They are parts of ``spec``, not copies."""
-    return [spec.pickup, *(stop.place for stop in spec.stops), spec.dropoff]
+def close_stops(job: job_pb.Job) -> None:
+    """Cancel the open stops of a job that ends, and record the outcome that follows from its stops, in place."""
+    for stop in open_stops(job):
+        stop.state = job_pb.STOP_STATE_CANCELLED
+    if job.stops[LAST].state == job_pb.STOP_STATE_SERVED:
+        job.outcome = job_pb.JOB_OUTCOME_RETURNED if is_returning(job) else job_pb.JOB_OUTCOME_DELIVERED
+    elif job.stops[FIRST].state == job_pb.STOP_STATE_SERVED:
+        job.outcome = job_pb.JOB_OUTCOME_FAILED
 
 
-def proof_of(spec: job_pb.JobSpec, number: int) -> job_pb.ProofKind:
-    """Return the proof without which the courier cannot complete a stop."""
-    if number == FIRST:
-        return job_pb.PROOF_KIND_CODE if spec.needs_pickup_code else job_pb.PROOF_KIND_UNSPECIFIED
-    return spec.proof if number == LAST else spec.stops[number - 1].proof
+def reopen_stops(job: job_pb.Job) -> None:
+    """Open the cancelled stops of an ended job that goes on after all, in place."""
+    for stop in job.stops:
+        if stop.state == job_pb.STOP_STATE_CANCELLED:
+            stop.state = job_pb.STOP_STATE_OPEN
 
 
-def cash_to_collect(spec: job_pb.JobSpec) -> dict[int, int]:
-    """Return the cash on delivery in minor units, by the numbers of the stops that have any, in order."""
-    found = {number: stop.collect_minor_units for number, stop in enumerate(spec.stops, 1) if stop.collect_minor_units}
-    return found | {LAST: spec.collect_minor_units} if spec.collect_minor_units else found
+def stops_passed(job: job_pb.Job) -> int:
+    """Return how many stops of the route can no longer change: those that the courier has reached, except the last."""
+    return sum(stop.HasField("arrive_time") or stop.HasField("end_time") for stop in route_of(job)[:LAST])
 
 
-def is_same_door(one: job_pb.Stop, other: job_pb.Stop) -> bool:
-    """Return whether two stops have one position and one contact, as two attempts at a door do."""
-    has_same_contact = one.details.contact_reference == other.details.contact_reference
-    return has_same_contact and one.place.position == other.place.position
+def is_returning(job: job_pb.Job) -> bool:
+    """Return whether the last stop brings undelivered goods back."""
+    return job.stops[LAST].purpose == RETURN
 
 
-def point_of(position: types_pb.Position) -> Point:
-    """Return the latitude and longitude of a position."""
-    return position.latitude, position.longitude
-
-
-# --- Stops as plain numbers
-
-
-class Visit(NamedTuple):
-    """Where and when a stop is served. Times are market time, and all values are in microseconds.
-
-    ``after_us``, ``before_us``: the window; 0 and NEVER without one. ``service_us``: how long the stop takes by the
-    client's order, or None. ``setup_us``: from the arrival until the stop can begin. ``stay_us``: from then until the
-    courier leaves. ``is_hard``: whether the client has marked the end of the window as a hard limit. ``learned_us``:
-    the part of the stay that the market has learned (see ``expected_visits``).
-    """
-
-    point: Point
-    after_us: int
-    before_us: int
-    service_us: int | None
-    setup_us: int
-    stay_us: int
-    is_hard: bool = False
-    learned_us: int = 0
-
-    @property
-    def closes_us(self) -> int:
-        """The time after which the stop must not be served: the end of a hard window, or NEVER."""
-        return self.before_us if self.is_hard else NEVER
-
-    @property
-    def service_s(self) -> float:
-        """The ordered or learned service time as rounds take it: in seconds, or NaN."""
-        if self.learned_us:
-            return (self.setup_us + self.stay_us) / SECOND
-        return nan if self.service_us is None else self.service_us / SECOND
-
-
-_TIMES = ("after", "before", "service_time", "hard_window")
-_FIRST_TIMES, _LAST_TIMES = (tuple(_FIELDS[end].get(name, _HARD[end]) for name in _TIMES) for end in (FIRST, LAST))
-
-
-def visits_of(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
-    """Return the visits of all stops. The first one opens when the job is placed, unless it has a window.
-
-    ``usual_us``: how long the first stop and each later one take by the travel model. A stop begins halfway through it.
-    """
-    spec, (first_us, later_us) = job.spec, usual_us
-    return [
-        _visit(spec.pickup, spec, _FIRST_TIMES, first_us, wanted_us(job)),
-        *(_visit(stop.place, stop, _TIMES, later_us) for stop in spec.stops),
-        _visit(spec.dropoff, spec, _LAST_TIMES, later_us),
-    ]
-
-
-def expected_visits(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
-    """Return the visits as rounds, plans and ETAs expect them. Prices and checks use those of ``visits_of``.
-
-    The first one opens when the goods are ready. The first and the last one take as long as the market has learned.
-    """
-    visits = visits_of(job, usual_us)
-    if is_expected(job):
-        visits[FIRST] = visits[FIRST]._replace(after_us=ready_us(job))
-    for number, field in (FIRST, "usual_pickup_duration"), (LAST, "usual_dropoff_duration"):
-        if job.HasField(field) and (visit := visits[number]).service_us is None:
-            learned_us = span(getattr(job, field))
-            visits[number] = visit._replace(stay_us=visit.stay_us + learned_us, learned_us=learned_us)
-    return visits
-
-
-def _visit(place: types_pb.Place, record: Any, fields: tuple[str, ...], usual_us: int, opens_us: int = 0) -> Visit:
-    after, before, service_time, hard_window = fields
-    service_us = span(getattr(record, service_time)) if record.HasField(service_time) else None
-    setup_us = usual_us // 2
-    return Visit(
-        point_of(place.position),
-        micros(getattr(record, after)) if record.HasField(after) else opens_us,
-        micros(getattr(record, before)) if record.HasField(before) else NEVER,
-        service_us,
-        setup_us,
-        max((usual_us if service_us is None else service_us) - setup_us, 0),
-        getattr(record, hard_window),
-    )
+# --- Times of a job
 
 
 def wanted_us(job: job_pb.Job) -> int:
     """Return when the client wants the job to begin: at the window of its first stop, or when it was placed."""
-    return micros(job.spec.pickup_after if job.spec.HasField("pickup_after") else job.place_time)
-
-
-def has_ready_window(job: job_pb.Job) -> bool:
-    """Return whether the client has ordered an earliest pickup."""
-    return job.spec.HasField("pickup_after")
+    first = job.stops[FIRST]
+    return micros(first.after if first.HasField("after") else job.place_time)
 
 
 def is_expected(job: job_pb.Job) -> bool:
@@ -307,137 +253,15 @@ def unreported_ready_us(job: job_pb.Job) -> int:
 
 def deadline_us(job: job_pb.Job) -> int:
     """Return the latest arrival at the last stop that the client has set, or NEVER."""
-    return micros(job.spec.dropoff_before) if job.spec.HasField("dropoff_before") else NEVER
-
-
-def has_service(visits: Iterable[Visit]) -> bool:
-    """Return whether the client has ordered time at one of these stops."""
-    return any(visit.service_us is not None for visit in visits)
-
-
-def has_ordered_time(visits: Sequence[Visit], since_us: int) -> bool:
-    """Return whether one of these stops has a service time, or a window that opens after ``since_us`` (market time)."""
-    return has_service(visits) or any(visit.after_us > since_us for visit in visits)
-
-
-# --- Legs between stops
-
-
-class Leg(NamedTuple):
-    """The route from the stop before: whole metres and whole seconds."""
-
-    metres: int
-    seconds: int
-
-
-def legs_of(job: job_pb.Job) -> list[Leg]:
-    """Return the leg to each stop, as priced. The first stop has a leg of length 0."""
-    legs = [Leg(0, 0), *(Leg(record.distance_metres, span(record.duration) // SECOND) for record in job.stops)]
-    metres, seconds = map(sum, zip(*legs, strict=True))
-    driving_s = (span(job.trip_duration) - span(job.stop_duration)) // SECOND
-    return [*legs, Leg(job.trip_distance_metres - metres, driving_s - seconds)]
-
-
-def set_legs(job: job_pb.Job, legs: Sequence[Leg], at_stops_s: int) -> None:
-    """Record the leg to each stop, and the seconds that the courier spends at the stops."""
-    del job.stops[len(legs) - 2 :]
-    for index, leg in enumerate(legs[1:-1]):
-        record = job.stops[index] if index < len(job.stops) else job.stops.add()
-        record.distance_metres, record.duration.seconds = leg
-    metres, seconds = map(sum, zip(*legs, strict=True))
-    job.trip_distance_metres, job.trip_duration.seconds = metres, seconds + at_stops_s
-    job.ClearField("stop_duration")
-    if at_stops_s:
-        job.stop_duration.seconds = at_stops_s
-
-
-# --- Progress at the stops
-
-
-# A corrected pin stays within this many metres of its place.
-SAME_PLACE_M = 100
-
-
-class StopProgress(NamedTuple):
-    """When the courier arrived at a stop and ended it, in market time; 0 if there is no such report."""
-
-    arrived_us: int
-    ended_us: int
-    failed: bool
-
-
-def progress_of(job: job_pb.Job) -> list[StopProgress]:
-    """Return what has happened at each stop."""
-    end_us = micros(job.end_time) if job.state == lifecycle.COMPLETED else 0
-    return [
-        StopProgress(micros(job.arrive_time), micros(job.pickup_time), False),
-        *(StopProgress(micros(record.arrive_time), micros(record.end_time), record.failed) for record in job.stops),
-        StopProgress(micros(job.dropoff_arrive_time), end_us, False),
-    ]
+    last = job.stops[LAST]
+    return micros(last.before) if last.HasField("before") else NEVER
 
 
 def trip_begun_us(job: job_pb.Job) -> int:
     """Return when the trip of a picked-up job began, with the ordered service at its first stop."""
-    visit, first = visits_of(job, (0, 0))[FIRST], progress_of(job)[FIRST]
-    there_us = max(first.arrived_us or micros(job.assign_time), visit.after_us)
-    return min(max(first.ended_us - (visit.service_us or 0), there_us), first.ended_us)
-
-
-def record_pickup(job: job_pb.Job, at: Timestamp) -> None:
-    """Record that the first stop has ended, in place."""
-    job.state = lifecycle.PICKED_UP
-    job.pickup_time.CopyFrom(at)
-
-
-def with_stop_reported(job: job_pb.Job, number: int, at: Timestamp, *, failed: bool) -> job_pb.Job:
-    """Return a copy of a job whose courier ends a stop, or reaches the last one and so ends all before it."""
-    after = copied(job)
-    if is_open(job, FIRST):
-        record_pickup(after, at)
-    for between, record in enumerate(after.stops, 1):
-        if number in (between, LAST) and is_open(job, between):
-            record.failed = failed
-            record.end_time.CopyFrom(at)
-    return after
-
-
-def stops_passed(job: job_pb.Job) -> int:
-    """Return how many stops can no longer change: those that the courier has reached, except for the last stop."""
-    reached = sum(bool(stop.arrived_us or stop.ended_us) for stop in progress_of(job))
-    return min(reached, len(job.stops) + 1)
-
-
-def with_spec(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
-    """Return a copy of a job with other stops. The records of the stops stay, but the trip is not measured again.
-
-    A courier who has arrived at the last stop is en route again if it moves, or if other stops come before it.
-    """
-    changed = copied(job)
-    changed.spec.CopyFrom(spec)
-    if spec.pickup_after != job.spec.pickup_after:  # the client's new time replaces what was expected
-        for field in ("estimated_ready_time", "ready_time", "ready_report_time"):
-            changed.ClearField(field)
-    del changed.stops[len(spec.stops) :]
-    changed.stops.extend(job_pb.StopRecord() for _ in spec.stops[len(job.stops) :])
-    if (len(spec.stops), spec.dropoff.position) != (len(job.spec.stops), job.spec.dropoff.position):
-        changed.ClearField("dropoff_arrive_time")
-    return changed
-
-
-def is_open(job: job_pb.Job, number: int) -> bool:
-    """Return whether a courier who holds the job still has to make this stop."""
-    if number == FIRST:
-        return job.state != lifecycle.PICKED_UP
-    return number == LAST or not job.stops[number - 1].HasField("end_time")
-
-
-def is_returning(job: job_pb.Job) -> bool:
-    """Return whether the last stop brings undelivered goods back. It does not if the client has sent them elsewhere."""
-    if job.follow_up.kind != job_pb.FOLLOW_UP_KIND_RETURN:
-        return False
-    return one_great_circle_m(*point_of(job.spec.pickup.position), *point_of(job.spec.dropoff.position)) <= SAME_PLACE_M
-
-
-def next_stop(job: job_pb.Job) -> int:
-    """Return the number of the first stop that is open."""
-    return next(number for number in stop_numbers(job.spec) if is_open(job, number))
+    first = job.stops[FIRST]
+    there_us, ended_us = (
+        max(micros(first.arrive_time) or micros(job.assign_time), wanted_us(job)),
+        micros(first.end_time),
+    )
+    return min(max(ended_us - span(first.service_time), there_us), ended_us)

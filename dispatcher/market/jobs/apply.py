@@ -12,7 +12,8 @@ from dispatcher.languages.reasons import sentence, sentence_of
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import NO_CAPACITY
 from dispatcher.market.job_model.loads import last_handover
-from dispatcher.market.job_model.stops import FIRST, LAST, progress_of, record_pickup
+from dispatcher.market.job_model.schedule import Visit
+from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, end_stop, reach_last_stop, stop_of
 from dispatcher.market.payments.settlement import Settling, holds_expenses
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.updates import (
@@ -107,7 +108,7 @@ def job_released(state: MarketState, event: Event) -> None:
 
 
 def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None:
-    arrived_us = progress_of(job)[FIRST].arrived_us
+    arrived_us = micros(job.stops[FIRST].arrive_time)
     state.interrupted[job.job_id, job.courier_id] = snapshot_pb.InterruptedJob(
         job_id=job.job_id,
         courier_id=job.courier_id,
@@ -122,12 +123,15 @@ def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None
 
 def job_failed(state: MarketState, event: Event) -> None:
     body = event.job_failed
-    by, back = body.by or job_pb.ACTOR_COURIER, state.visit(body.job_id, LAST).point if body.returned else None
-    job = end_job(state, event, body.job_id, lifecycle.FAILED, by, body.reason, body)
+    job, back = state.jobs[body.job_id], state.visits[body.job_id][LAST].point if body.returned else None
+    if body.returned:
+        reach_last_stop(job, occurred_time(body, event.time))
+    if body.returned or body.nobody_there:
+        end_stop(job, job.stops[LAST], occurred_time(body, event.time), failed=body.nobody_there)
+        job.stops[LAST].nobody_there = body.nobody_there
+    end_job(state, event, body.job_id, lifecycle.FAILED, body.by or job_pb.ACTOR_COURIER, body.reason, body)
     job.fault = body.fault
     with_why(job, why_of(body))
-    if body.returned:
-        job.follow_up.returned = True
     add_waiting(job, body)
     append_line(job.pay, body.top_up)
     settle(state, job, body)
@@ -142,7 +146,7 @@ def job_handed_over(state: MarketState, event: Event) -> None:
     open_period(state, body.courier_id)
     add_earnings(state, body.courier_id, body.postings)
     remove_from_courier(
-        state, body.courier_id, job.job_id, event, body, state.visit(job.job_id, last_handover(job)).point
+        state, body.courier_id, job.job_id, event, body, state.visits[job.job_id][last_handover(job)].point
     )
 
 
@@ -150,17 +154,17 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     body = event.courier_arrived
     job = job_to_change(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
-    job.arrive_time.CopyFrom(occurred_time(body, event.time))
-    _arrive(state, job, FIRST, body)
+    job.stops[FIRST].arrive_time.CopyFrom(occurred_time(body, event.time))
+    _arrive(state, job, state.visits[body.job_id][FIRST], body)
 
 
 def job_picked_up(state: MarketState, event: Event) -> None:
     body = event.job_picked_up
     job, at_us = job_to_change(state, body.job_id, event), occurred_us(body, state.time_us)
-    record_pickup(job, occurred_time(body, event.time))
+    end_stop(job, job.stops[FIRST], occurred_time(body, event.time))
     add_waiting(job, body)
     _reorder(state, body)
-    _leave(state, job, FIRST, at_us)
+    _leave(state, job, state.visits[body.job_id][FIRST], at_us)
     if is_timed(body):
         stop_times.learn_pickup(state, job)
 
@@ -178,7 +182,7 @@ def ready_reported(state: MarketState, event: Event) -> None:
     job.ready_time.CopyFrom(body.ready_time)
     follow_ready_time(state, job, earlier_delay_us)
     job.ready_report_time.CopyFrom(event.time)
-    state.itineraries.pop(job.job_id, None)
+    state.read_stops(job)
     if job.job_id in state.queue:
         return_to_queue(state, job)
     elif job.state == lifecycle.SCHEDULED:
@@ -199,29 +203,28 @@ def ready_reported(state: MarketState, event: Event) -> None:
 def stop_reported(state: MarketState, event: Event) -> None:
     """Record what happened at a stop after the pickup, and move the courier there."""
     body = event.stop_reported
-    job, number = job_to_change(state, body.job_id, event), body.stop or LAST
-    at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
+    job, visit = job_to_change(state, body.job_id, event), state.visit(StopKey(body.job_id, body.stop, body.purpose))
+    stop, at, at_us = stop_of(job, body.stop), occurred_time(body, event.time), occurred_us(body, state.time_us)
     _reorder(state, body)
-    if number == LAST:
-        _end_unreported_stops(state, job, at, body)
-        job.dropoff_arrive_time.CopyFrom(at)
-        move_courier(state, job, state.visit(job.job_id, LAST).point, at_us, at_us)
+    if visit.rank == LAST:  # if the report ends this stop, the next event records that with the stops that follow
+        _reach_last_stop(state, job, at, body)
+        stop.arrive_time.CopyFrom(at)
+        move_courier(state, job, visit.point, at_us, at_us)
         return
-    record = job.stops[number - 1]
     if body.step == ARRIVED:
-        record.arrive_time.CopyFrom(at)
-        _arrive(state, job, number, body)
+        stop.arrive_time.CopyFrom(at)
+        _arrive(state, job, visit, body)
         return
-    record.end_time.CopyFrom(at)
-    record.failed, record.nobody_there, record.reason = body.step == FAILED, body.nobody_there, body.reason
+    end_stop(job, stop, at, failed=body.step == FAILED)
+    stop.nobody_there, stop.reason = body.nobody_there, body.reason
     add_waiting(job, body)
-    if record.HasField("arrive_time"):
-        _leave(state, job, number, at_us)
-    elif record.failed:  # a courier who leaves a stop out may not have gone there
+    if stop.HasField("arrive_time"):
+        _leave(state, job, visit, at_us)
+    elif body.step == FAILED:  # a courier who leaves a stop out may not have gone there
         move_courier(state, job, state.clocks[job.courier_id].position, at_us, at_us)
     else:
-        _learn_leg(state, job, number, body)
-        _leave(state, job, number, at_us)
+        _learn_leg(state, job, visit, body)
+        _leave(state, job, visit, at_us)
 
 
 def _reorder(state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported) -> None:
@@ -229,31 +232,27 @@ def _reorder(state: MarketState, body: events_pb.JobPickedUp | events_pb.StopRep
         plans.replace_plan(state, state.couriers[body.courier_id], body.plan)
 
 
-def _learn_leg(state: MarketState, job: job_pb.Job, number: int, step: Reaching) -> None:
+def _learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, step: Reaching) -> None:
     """Learn from the leg to a stop, unless an operator has recorded the step: its time is not exact."""
     if not step.occurred.by_operator:
-        etas.learn_leg(state, job, number, occurred_us(step, state.time_us))
+        etas.learn_leg(state, job, visit, occurred_us(step, state.time_us))
 
 
-def _arrive(state: MarketState, job: job_pb.Job, number: int, step: Reaching) -> None:
-    _learn_leg(state, job, number, step)
+def _arrive(state: MarketState, job: job_pb.Job, visit: Visit, step: Reaching) -> None:
+    _learn_leg(state, job, visit, step)
     at_us = occurred_us(step, state.time_us)
-    move_courier(state, job, state.visit(job.job_id, number).point, at_us, at_us)
+    move_courier(state, job, visit.point, at_us, at_us)
 
 
-def _leave(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None:
+def _leave(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int) -> None:
     """Let the courier leave a stop that they have ended. Only the second half of the travel model's time remains."""
-    visit = state.visit(job.job_id, number)
     move_courier(state, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
 
 
-def _end_unreported_stops(state: MarketState, job: job_pb.Job, at: Timestamp, step: Reaching) -> None:
+def _reach_last_stop(state: MarketState, job: job_pb.Job, at: Timestamp, step: Reaching) -> None:
     """End the stops whose reports the app has skipped, when the courier is at the last one. Or learn from its leg."""
-    unreported = [record for record in job.stops if not record.HasField("end_time")]
-    for record in unreported:
-        record.end_time.CopyFrom(at)
-    if not unreported:
-        _learn_leg(state, job, LAST, step)
+    if not reach_last_stop(job, at):
+        _learn_leg(state, job, state.visits[job.job_id][LAST], step)
 
 
 def matching_retried(state: MarketState, event: Event) -> None:
@@ -278,8 +277,10 @@ def expense_added(state: MarketState, event: Event) -> None:
 
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
-    job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
-    _end_unreported_stops(state, job, occurred_time(body, event.time), body)
+    job, dropoff = state.jobs[body.job_id], state.visits[body.job_id][LAST].point
+    at = occurred_time(body, event.time)
+    _reach_last_stop(state, job, at, body)
+    end_stop(job, job.stops[LAST], at)
     if is_timed(body):
         stop_times.learn_handover(state, job, occurred_us(body, state.time_us))
     by = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER

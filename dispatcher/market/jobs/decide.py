@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from itertools import product
 
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.formatting import duration_text
@@ -12,19 +13,10 @@ from dispatcher.core.times import DAY_US, SECOND, micros, set_time, span
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, next_state, requeued
+from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.promises import promised_us, trip_of
-from dispatcher.market.job_model.stops import (
-    FIRST,
-    key_of,
-    places_of,
-    progress_of,
-    stops_of,
-    visits_of,
-    wanted_us,
-    with_later_windows,
-    with_spec,
-    with_stops,
-)
+from dispatcher.market.job_model.schedule import visits_of
+from dispatcher.market.job_model.stops import FIRST, key_of, points_of, route_of, wanted_us, with_route
 from dispatcher.market.jobs.readiness import pay_for_pickup_wait
 from dispatcher.market.reservations.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
@@ -133,10 +125,13 @@ def place_again(state: MarketState, expired: job_pb.Job, delay_us: int, now_us: 
     if now_us >= micros(expired.end_time) + kept_us:
         text = f"job {expired.job_id!r} expired more than {duration_text(kept_us)} ago: the client must place it again"
         raise WrongState("JOB_STATE", text, job_id=expired.job_id)
-    stops = stops_of(with_later_windows(expired.spec, delay_us))
-    if delay_us or stops[FIRST].HasField("after"):
-        set_time(stops[FIRST].after, max(wanted_us(expired) + delay_us, now_us))
-    job = drafts.add(job_queued=requeued(with_spec(expired, with_stops(expired.spec, stops)))).job_queued.job
+    later = copied(expired)
+    for stop, bound in product(later.stops, ("after", "before")):
+        if stop.HasField(bound):
+            set_time(getattr(stop, bound), micros(getattr(stop, bound)) + delay_us)
+    if delay_us or later.stops[FIRST].HasField("after"):
+        set_time(later.stops[FIRST].after, max(wanted_us(expired) + delay_us, now_us))
+    job = drafts.add(job_queued=requeued(with_route(expired, route_of(later)))).job_queued.job
     job.ClearField("promise_time")
     estimate_arrival(state, job, now_us)
     _place(state, job, now_us)
@@ -224,7 +219,7 @@ def cancellation_postings(
     A courier who has waited at the pickup gets at least the pay for that time. The platform adds what is missing.
     """
     postings, policy = ledger.cancellation(job, job.courier_id, row) or types_pb.Postings(), state.policy_of(job)
-    arrived_us, currency = progress_of(job)[FIRST].arrived_us, policy.currency_code
+    arrived_us, currency = micros(job.stops[FIRST].arrive_time), policy.currency_code
     waited = waiting(pay_for_pickup_wait(state, job), currency, arrived_us or at_us, at_us)
     if waited is not None and (paid := ledger.courier_amount(postings, job.courier_id)) < waited.minor_units:
         waited.minor_units -= paid
@@ -255,7 +250,7 @@ def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
     """Return when the job's courier is expected at the pickup, in microseconds; None if nobody holds the job."""
     courier = state.couriers.get(job.courier_id)
     stops = courier.plan if courier is not None else ()
-    at_pickup = (stop for stop in stops if key_of(stop) == (job.job_id, FIRST))
+    at_pickup = (stop for stop in stops if key_of(stop) == state.visits[job.job_id][FIRST].key)
     stop = next(at_pickup, None)
     return None if stop is None else micros(stop.expected_time)
 
@@ -263,10 +258,10 @@ def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
 def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:
     """Fill in trip, fare and pay of a new job. Raise InvalidField if zones, tariffs or the schedule forbid it."""
     policy = state.policy
-    job.spec.CopyFrom(spec)
+    fill_order(job, spec)
     check_job(state, job, now_us)
     fill_trip(state, job, max(now_us, wanted_us(job)))
-    start = places_of(spec)[FIRST].position
+    start = job.stops[FIRST].place.position
     surge = surge_at(state, start.latitude, start.longitude, now_us)
     job.policy_version = policy.version
     own = state.client_tariff(job.client_id)
@@ -281,13 +276,13 @@ def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: in
 
 def _pricing_problem(state: MarketState, job: job_pb.Job, surge_percent: int, now_us: int) -> PricingProblem:
     """Return a new job as a pricing plug-in sees it."""
-    places = tuple((place.position.latitude, place.position.longitude) for place in places_of(job.spec))
-    fare_rates, pay_rates = state.rules_of(job).rates[job.spec.kind]
+    places = tuple(points_of(job))
+    fare_rates, pay_rates = state.rules_of(job).rates[job.kind]
     demand, supply = state.surge.counts_of(cell_at(*places[FIRST], state.policy.surge.resolution))
     return PricingProblem(
         job_id=job.job_id,
         client_id=job.client_id,
-        kind=value_name(types_pb.JobKind, job.spec.kind),
+        kind=value_name(types_pb.JobKind, job.kind),
         time=datetime.fromtimestamp(now_us / SECOND, state.time_zone),
         places=places,
         metres=job.trip_distance_metres,

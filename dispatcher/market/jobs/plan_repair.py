@@ -9,11 +9,24 @@ from collections.abc import Collection
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copied
 from dispatcher.core.times import timestamp
 from dispatcher.languages.reasons import sentence
 from dispatcher.market.changes.plans import changed_plan
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import NO_CAPACITY, release
-from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, is_open, key_of, plan_stop, with_stop_reported
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    LAST,
+    PICKUP,
+    StopKey,
+    end_stop,
+    key_of,
+    keys_of,
+    plan_stop,
+    reach_last_stop,
+    stop_of,
+)
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.rounds.plan_checks import PlanProblem, plan_of_offer, state_with, why_withdrawn
 from dispatcher.market.state.drafts import Drafts
@@ -31,22 +44,30 @@ def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now
     Raise WrongState if the report loads more than the vehicle holds, or leaves no room for the jobs that are in it.
     """
     courier, before = state.couriers[report.courier_id], state.jobs[report.job_id]
-    number = (report.stop or LAST) if isinstance(report, events_pb.StopReported) else FIRST
+    stop_id = report.stop if isinstance(report, events_pb.StopReported) else before.stops[FIRST].stop_id
     step = report.step if isinstance(report, events_pb.StopReported) else courier_pb.PROGRESS_STEP_PICKED_UP
     if step == courier_pb.PROGRESS_STEP_ARRIVED or courier.state == courier_pb.COURIER_STATE_OFFLINE:
         return
-    failed, planned = step == courier_pb.PROGRESS_STEP_FAILED, [key_of(stop) for stop in courier.plan]
-    has_failed = failed or any(stop.failed for job_id in courier.job_ids for stop in state.jobs[job_id].stops)
-    if planned[:1] == [(before.job_id, number)] and not has_failed and not courier.offer_id:
+    failed, held = step == courier_pb.PROGRESS_STEP_FAILED, courier.job_ids[:]
+    has_failed = failed or job_pb.STOP_STATE_FAILED in [stop.state for one in held for stop in state.jobs[one].stops[:]]
+    is_next = courier.plan and (courier.plan[0].job_id, courier.plan[0].stop_id) == (before.job_id, stop_id)
+    if is_next and not has_failed and not courier.offer_id:
         return
-    job, moved = (
-        with_stop_reported(before, number, timestamp(now_us), failed=failed),
+    job, planned, moved = (
+        copied(before),
+        list(map(key_of, courier.plan)),
         state.position_delta(courier.courier_id, seen),
     )
+    if stop_id == job.stops[LAST].stop_id:
+        reach_last_stop(job, timestamp(now_us))
+    else:
+        if job.state != lifecycle.PICKED_UP:  # an operator's record of a later stop includes the pickup
+            end_stop(job, job.stops[FIRST], timestamp(now_us))
+        end_stop(job, stop_of(job, stop_id), timestamp(now_us), failed=failed)
 
     def open_stops(job_ids: Collection[str]) -> list[StopKey]:
         kept = (stop for stop in planned if stop.job_id in job_ids)
-        return [stop for stop in kept if stop.job_id != job.job_id or is_open(job, stop.number)]
+        return [stop for stop in kept if stop.job_id != job.job_id or stop in keys_of(job)]
 
     def problem(job_ids: Collection[str]) -> PlanProblem:
         return PlanProblem.holding(state, job, open_stops(job_ids), moved, now_us)
@@ -58,7 +79,7 @@ def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now
         # Prefer another order, if that breaks no promise. Otherwise jobs with an earlier pickup get the room first.
         plan = changed_plan(state, before, job, moved, now_us)
         if plan.broken:
-            waiting = [stop.job_id for stop in stops if stop.number == FIRST]
+            waiting = [stop.job_id for stop in stops if stop.purpose == PICKUP]
             kept = [job_id for job_id in kept if job_id not in waiting]
             least = problem(kept).plan().overload
             for job_id in waiting:

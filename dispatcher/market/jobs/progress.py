@@ -2,25 +2,32 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
-from dispatcher.market.changes.follow_ups import NOBODY_THERE, draft_follow_up, may_follow_up
+from dispatcher.market.changes.follow_ups import NOBODY_THERE, choose_follow_up, draft_follow_up, may_follow_up
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.lifecycle import PROGRESS_STEPS, Step, next_state, release
-from dispatcher.market.job_model.loads import last_handover, part_of_courier
+from dispatcher.market.job_model.lifecycle import FOLLOW_UP_STEPS, PROGRESS_STEPS, Step, next_state, release
+from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.market.job_model.promises import trip_of
+from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import (
     FIRST,
+    HANDOVER,
     LAST,
-    is_open,
+    PICKUP,
+    StopKey,
+    dropoff_of,
     is_returning,
-    next_stop,
-    progress_of,
+    latest_attempt,
+    open_stops,
+    point_of,
     ready_us,
-    reported_stop,
+    stop_of,
     stop_text,
     trip_begun_us,
 )
@@ -29,7 +36,7 @@ from dispatcher.market.jobs.plan_repair import keep_plan_valid
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
 from dispatcher.market.payments.evidence import trail_of
-from dispatcher.market.shared.job_checks import check_stop_number, held_job
+from dispatcher.market.shared.job_checks import check_open, held_job
 from dispatcher.market.shared.plausibility import facts, flag_progress
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -48,7 +55,43 @@ from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.types_pb2 import Reason
 
 ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
-FAILED = courier_pb.PROGRESS_STEP_FAILED
+FAILED, PICKED_UP = courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_PICKED_UP
+ARRIVED_AT_LAST = courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF
+_STEPS_AT_FIRST = (ARRIVED, PICKED_UP, courier_pb.PROGRESS_STEP_NO_SHOW)
+# The first and the last stop have steps of their own. A report that names its stop can use the general ones.
+_SAME_STEPS = {(FIRST, COMPLETED): PICKED_UP, (LAST, ARRIVED): ARRIVED_AT_LAST}
+
+
+class Report(NamedTuple):
+    """A reported step with the stop that it is about. FAILED at the first or the last stop is about the whole job."""
+
+    step: courier_pb.ProgressStep
+    stop: job_pb.JobStop
+    visit: Visit
+    progress: courier_pb.Progress
+
+
+def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, field: str = "progress") -> Report:
+    """Find the stop of a report. Raise InvalidField for a part of ``field``, or WrongState if the stop is not open."""
+    step, follows_up = progress.step, progress.step in FOLLOW_UP_STEPS
+    if progress.nobody_there and step != FAILED:
+        raise InvalidField(f"{field}.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
+    if progress.HasField("place") and not follows_up:
+        raise InvalidField(f"{field}.place", "is possible only with the steps TRY_AGAIN and RETURN", "STOP_STEP")
+    usual = FIRST if step in _STEPS_AT_FIRST else LAST
+    if not progress.stop:
+        return Report(
+            step, dropoff_of(job) if follows_up else job.stops[usual], state.visits[job.job_id][usual], progress
+        )
+    named = stop_of(job, progress.stop, f"{field}.stop")
+    stop = named if step == FAILED else latest_attempt(job, named)
+    if follows_up:
+        return Report(step, stop, state.visits[job.job_id][LAST], progress)
+    check_open(job, stop)
+    visit = state.visit(StopKey(job.job_id, stop.stop_id, stop.purpose))
+    if step not in (ARRIVED, COMPLETED, FAILED) and visit.rank != usual:
+        raise InvalidField(f"{field}.step", "must be ARRIVED, COMPLETED or FAILED for this stop", "STOP_STEP")
+    return Report(_SAME_STEPS.get((visit.rank, step), step), stop, visit, progress)
 
 
 @decides(ReportProgressRequest)
@@ -57,21 +100,21 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
     now_us = context.now_us
     progress, seen = request.progress, context.live.seen(request.courier_id)
     job = held_job(state, progress.job_id, request.courier_id)
-    check_stop_number(job, progress.stop, "progress.stop")
-    if progress.nobody_there and progress.step != FAILED:
-        raise InvalidField("progress.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
-    if progress.nobody_there and is_open(job, FIRST):
+    report = read_report(state, job, progress)
+    if progress.nobody_there and job.state != lifecycle.PICKED_UP:
         text = "report the pickup first, or NO_SHOW if nobody is at the pickup"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
-    when = occurrence_of_step(state, job, progress, context)
+    when = occurrence_of_step(state, job, report, context)
     at_us = now_us if when is None else micros(when.time)
-    implausible = facts(state, job, progress, seen, at_us)
-    draft_step(state, job, progress, at_us, context)
-    _check_proofs(state, job, progress)
-    courier = state.courier(request.courier_id)
+    implausible = facts(state, job, report.step, report.visit, seen, at_us)
+    if report.step in FOLLOW_UP_STEPS:
+        choose_follow_up(state, job, report.stop, progress, lifecycle.COURIER, at_us, context)
+    else:
+        draft_step(state, job, report, at_us, context)
+        _check_proofs(state, job, report)
     ends_shift = draft_consequences(state, seen, at_us, now_us, context)
-    if not ends_shift and courier.HasField("silent_since"):
-        context.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
+    if not ends_shift and job.courier_id in state.silent:
+        context.add(contact_regained=events_pb.ContactRegained(courier_id=job.courier_id))
     if implausible:
         flag_progress(state, request, implausible, now_us, context)
     if when is not None:
@@ -98,7 +141,7 @@ def draft_consequences(
 def draft_step(
     state: MarketState,
     job: job_pb.Job,
-    progress: courier_pb.Progress,
+    report: Report,
     at_us: int,
     drafts: Drafts,
     *,
@@ -109,18 +152,18 @@ def draft_step(
     ``at_us``: when the step happened; waiting, guarantees and fault depend on it. ``is_timed``: whether anybody
     knows that time; otherwise no waiting is priced.
     """
-    waited_until_us = at_us if is_timed else 0
-    if progress.stop:
-        _report_stop(state, job, progress, waited_until_us, drafts)
+    waited_until_us, progress = at_us if is_timed else 0, report.progress
+    if report.visit.rank not in (FIRST, LAST):
+        _report_stop(state, job, report, waited_until_us, drafts)
         return
-    if may_follow_up(state, job, progress):
-        report = _report_of(job, progress)
-        _fill_waiting(report, state, job, LAST, waited_until_us)
-        if draft_follow_up(state, job, report, at_us, drafts):
+    if (progress.nobody_there or report.step == COMPLETED) and may_follow_up(state, job):
+        reported = _event_of(job, report)
+        _fill_waiting(reported, state, job, report, waited_until_us)
+        if draft_follow_up(state, job, reported, at_us, drafts):
             return
-    step = PROGRESS_STEPS.get(progress.step)
+    step = PROGRESS_STEPS.get(report.step)
     if step is None:
-        _give_up(state, job, progress.reason, waited_until_us, drafts)
+        _give_up(state, job, report, waited_until_us, drafts)
         return
     next_state(job, step)
     if step is Step.ARRIVE:
@@ -129,26 +172,26 @@ def draft_step(
     elif step is Step.PICK_UP:
         picked_up = drafts.add().job_picked_up
         picked_up.job_id, picked_up.courier_id = job.job_id, job.courier_id
-        _fill_waiting(picked_up, state, job, FIRST, waited_until_us)
+        _fill_waiting(picked_up, state, job, report, waited_until_us)
     elif step is Step.NO_SHOW:
         cancelled = drafts.add(job_cancelled=_no_show(state, job, progress.reason, at_us))
         cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
     elif step is Step.REACH_DROPOFF:
-        _draft_report(job, progress, drafts)
+        _draft_report(job, report, drafts)
     else:
         completed = _draft_return(state, job, drafts) if is_returning(job) else drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
-        job = _with_last_wait(completed, state, job, waited_until_us)
-        top_up = job_floor(state, part_of_courier(job), at_us)
+        job = _with_last_wait(completed, state, job, report, waited_until_us)
+        top_up = job_floor(state, job, at_us)
         if top_up is not None:
             completed.top_up.CopyFrom(top_up)
         ledger.fill_completion(completed.postings, job, job.courier_id, state.policy.tax_basis_points, top_up)
 
 
 def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events_pb.JobFailed:
-    """Draft the end of a job whose goods are back at the pickup. It is settled like a completed one."""
+    """Draft the end of a job whose goods have returned. It is settled like a completed one."""
     failed = events_pb.JobFailed(
-        reason="the goods returned to the pickup",
+        reason="the goods were returned",
         fault=job_pb.FAULT_CLIENT,
         why=NOBODY_THERE,
         policy_version=state.policy_of(job).version,
@@ -159,46 +202,48 @@ def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events
     return event.job_failed
 
 
-def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: int, ended_us: int) -> bool:
+def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, report: Report, ended_us: int) -> bool:
     """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
 
     Waiting counts from the reported arrival, without the time that a tariff's rate per minute covers already. A client
     never pays for the time before their window, for the market's estimate, nor at a handover. The platform pays once
     for a minute in which the courier waits for several pickups.
     """
-    arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
-    if not arrived_us:
+    arrived_us, visit = micros(report.stop.arrive_time), report.visit
+    if not 0 < arrived_us < ended_us:
         return False
     policy = state.policy_of(job)
-    opens_us = max(arrived_us, answerable_from_us(job) if number == FIRST else visit.after_us)
-    is_handover = FIRST != number == last_handover(job)
-    pay = pay_for_pickup_wait(state, job) if number == FIRST else tariff_for(job.spec.kind, policy.pays)
+    opens_us = max(arrived_us, answerable_from_us(job) if visit.rank == FIRST else visit.after_us)
+    is_handover = report.stop.purpose == HANDOVER
+    pay = pay_for_pickup_wait(state, job) if visit.rank == FIRST else tariff_for(job.kind, policy.pays)
     for line, tariff, from_us in (
         (event.fare_waiting, state.fare_tariff(job), ended_us if is_handover else opens_us),
         (event.pay_waiting, pay, arrived_us),
     ):
-        counts_us = _ordered_until_us(state, job, number, from_us) if tariff and tariff.per_minute else from_us
-        if tariff and tariff is pay and number == FIRST and not event.fare_waiting.minor_units:
+        counts_us = _ordered_until_us(state, job, visit, from_us) if tariff and tariff.per_minute else from_us
+        if tariff and tariff is pay and visit.rank == FIRST and not event.fare_waiting.minor_units:
             counts_us += already_paid_us(state, job, tariff, counts_us)
         if (found := waiting(tariff, policy.currency_code, counts_us, ended_us)) is not None:
             line.CopyFrom(found)
     return bool(event.fare_waiting.minor_units or event.pay_waiting.minor_units)
 
 
-def _ordered_until_us(state: MarketState, job: job_pb.Job, number: int, from_us: int) -> int:
+def _ordered_until_us(state: MarketState, job: job_pb.Job, visit: Visit, from_us: int) -> int:
     """Return until when a stay at a stop from ``from_us`` on is part of the priced trip.
 
     The trip has the stop's service, and the wait for each window after the pickup, wherever the courier spends it.
     """
-    visit, (here, *later) = state.visit(job.job_id, number), trip_of(job, state.job_rules).times[number:]
-    served_us = max(from_us, 0 if number == FIRST else visit.after_us) + (visit.service_us or 0)
+    served_us = max(from_us, 0 if visit.rank == FIRST else visit.after_us) + (visit.service_us or 0)
+    if not any(one.after_us for one in state.visits[job.job_id][1:]):
+        return served_us
+    here, *later = trip_of(job, state.job_rules).times[visit.rank :]
     waits_us = sum(times.waited_us for times in later)
     return max(served_us, here.left_us + waits_us) if waits_us else served_us
 
 
-def _with_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, ended_us: int) -> job_pb.Job:
+def _with_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, report: Report, ended_us: int) -> job_pb.Job:
     """Fill in the waiting at the last stop, and return the job with these lines: a copy, if there are any."""
-    if _fill_waiting(event, state, job, LAST, ended_us):
+    if _fill_waiting(event, state, job, report, ended_us):
         job = copied(job)
         add_waiting(job, event)
     return job
@@ -210,7 +255,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
     if not policy.jobs.HasField("no_show_after"):
         text = "the policy of this market has no rule for no-shows"
         raise WrongState("NO_SHOW_UNKNOWN", text, job_id=job.job_id)
-    waited_us = at_us - max(progress_of(job)[FIRST].arrived_us, ready_us(job), answerable_from_us(job))
+    waited_us = at_us - max(micros(job.stops[FIRST].arrive_time), ready_us(job), answerable_from_us(job))
     left_us = span(policy.jobs.no_show_after) - waited_us
     if left_us > 0:
         raise WrongState("TOO_EARLY", f"wait another {-(-left_us // SECOND)} s for the client", job_id=job.job_id)
@@ -229,30 +274,34 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
 
 
 def job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.PriceLine | None:
-    """Return the top-up to the pay guarantee of a job that ends at ``at_us``, or None.
+    """Return the top-up to the pay guarantee for the courier's part of a job that ends at ``at_us``, or None.
 
     Use the highest guarantee of all policies in force since the job was priced.
     """
     if not (state.job_rules.has_job_floor or state.earlier_policies):
         return None
+    job = part_of_courier(job)
     trip_us, earned = at_us - trip_begun_us(job), job.pay.total.minor_units
     return floors.highest(
         floors.job(rule, job.trip_distance_metres, trip_us, earned, policy.currency_code)
         for policy in state.policies_since(job.policy_version)
         for rule in policy.floor.per_job
-        if rule.kind == job.spec.kind
+        if rule.kind == job.kind
     )
 
 
-def _give_up(state: MarketState, job: job_pb.Job, reason: str, waited_until_us: int, drafts: Drafts) -> None:
+def _give_up(state: MarketState, job: job_pb.Job, report: Report, waited_until_us: int, drafts: Drafts) -> None:
     """Draft the event for a courier who gives up a job.
 
     Before the pickup, the job queues again. After the pickup, it fails, and waiting at its last stop counts.
     """
+    reason = report.progress.reason
     if job.state == lifecycle.PICKED_UP:
         why = Reason(code=types_pb.REASON_CODE_NOT_COMPLETED)
-        failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, why=why)
-        draft_failure(state, _with_last_wait(failed, state, job, waited_until_us), failed, drafts)
+        failed = events_pb.JobFailed(
+            reason=reason, fault=job_pb.FAULT_NOBODY, why=why, nobody_there=report.progress.nobody_there
+        )
+        draft_failure(state, _with_last_wait(failed, state, job, report, waited_until_us), failed, drafts)
     else:
         why = Reason(code=types_pb.REASON_CODE_GAVE_UP)
         drafts.add(job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, why))
@@ -261,76 +310,73 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, waited_until_us: 
 # --- Stops between pickup and drop-off
 
 
-def _report_stop(
-    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, waited_until_us: int, drafts: Drafts
-) -> None:
+def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_until_us: int, drafts: Drafts) -> None:
     """Draft the event of a report about a stop. The courier makes the stops in order.
 
     A stop that cannot be served does not end the job, and lowers neither fare nor pay.
     """
-    number, first = progress.stop, next_stop(job)
-    if progress.step not in (ARRIVED, COMPLETED, FAILED):
-        raise InvalidField("progress.step", "must be ARRIVED, COMPLETED or FAILED for a stop", "STOP_STEP")
-    if first == FIRST:
+    stop, first = report.stop, open_stops(job)[FIRST]
+    if first.purpose == PICKUP:
         raise WrongState("NOT_PICKED_UP", "report the pickup first, as PICKED_UP without a stop", job_id=job.job_id)
-    if number != first and is_open(job, number):
-        text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
-        raise WrongState("STOP_ORDER", text, job_id=job.job_id)
-    if progress.step == FAILED and number == last_handover(job):
+    if stop.stop_id != first.stop_id:
+        text = f"stop {first.stop_id} comes before stop {stop.stop_id}"
+        advice = "report it as COMPLETED, or as FAILED if you leave it out"
+        raise WrongState("STOP_ORDER", f"{text}: {advice}", job_id=job.job_id)
+    if report.step == FAILED and stop.purpose == HANDOVER:
         text = "the job cannot go on without its load: call an operator, or report the whole job as FAILED"
         raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
-    reported = _draft_report(job, progress, drafts)
-    if progress.step != ARRIVED:
-        _fill_waiting(reported, state, job, number, waited_until_us)
+    reported = _draft_report(job, report, drafts)
+    if report.step != ARRIVED:
+        _fill_waiting(reported, state, job, report, waited_until_us)
 
 
-def _draft_report(job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> events_pb.StopReported:
-    """Draft a report about a stop after the pickup. Raise WrongState if the stop already has it."""
-    number = reported_stop(progress.step, progress.stop)
-    if not is_open(job, number) or (progress.step not in (COMPLETED, FAILED) and progress_of(job)[number].arrived_us):
-        raise WrongState("STOP_REPORTED", f"{stop_text(number)} already has this report", job_id=job.job_id)
-    return drafts.add(stop_reported=_report_of(job, progress)).stop_reported
+def _draft_report(job: job_pb.Job, report: Report, drafts: Drafts) -> events_pb.StopReported:
+    """Draft a report about a stop after the pickup. Raise WrongState for a second arrival."""
+    if report.step not in (COMPLETED, FAILED) and report.stop.HasField("arrive_time"):
+        raise WrongState("STOP_REPORTED", f"{stop_text(report.stop)} already has this report", job_id=job.job_id)
+    return drafts.add(stop_reported=_event_of(job, report)).stop_reported
 
 
-def _report_of(job: job_pb.Job, progress: courier_pb.Progress) -> events_pb.StopReported:
+def _event_of(job: job_pb.Job, report: Report) -> events_pb.StopReported:
     return events_pb.StopReported(
         job_id=job.job_id,
         courier_id=job.courier_id,
-        stop=progress.stop,
-        step=progress.step,
-        reason=progress.reason,
-        nobody_there=progress.nobody_there,
+        stop=report.stop.stop_id,
+        purpose=report.stop.purpose,
+        step=report.step,
+        reason=report.progress.reason,
+        nobody_there=report.progress.nobody_there,
     )
 
 
-def _check_proofs(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
-    """Raise WrongState if the courier lacks a code, photo or signature for a step that is otherwise possible."""
-    number = reported_stop(progress.step, progress.stop)
-    if number == LAST and (progress.step != FAILED or progress.nobody_there):
-        _check_stops_proved(job)
-    if progress.step in (courier_pb.PROGRESS_STEP_PICKED_UP, COMPLETED):
-        check_proof(state, job, number, progress.code)
+def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
+    """Raise WrongState if the courier lacks a code, photo or signature for a step that is otherwise possible.
 
-
-def _check_stops_proved(job: job_pb.Job) -> None:
-    """Raise WrongState if a stop that needs a proof is still open. Apps may skip the reports of other stops."""
-    for number, stop in enumerate(job.spec.stops, 1):
-        if stop.proof and is_open(job, number):
-            text = f"stop {number} needs a proof: report it as COMPLETED or FAILED before you complete the job"
-            raise WrongState("STOP_OPEN", text, job_id=job.job_id)
+    Apps may skip the reports of stops that need no proof.
+    """
+    if report.visit.rank == LAST and (report.step != FAILED or report.progress.nobody_there):
+        for stop in job.stops[1:LAST]:
+            if stop.proof and stop.state == job_pb.STOP_STATE_OPEN:
+                text = (
+                    f"stop {stop.stop_id} needs a proof: report it as COMPLETED or FAILED before you complete the job"
+                )
+                raise WrongState("STOP_OPEN", text, job_id=job.job_id)
+    if report.stop.proof and report.step in (PICKED_UP, COMPLETED):
+        check_proof(state, job, report.stop, report.progress.code)
 
 
 # --- When a step happened
 
 
 def occurrence_of_step(
-    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, context: Context
+    state: MarketState, job: job_pb.Job, report: Report, context: Context
 ) -> events_pb.Occurred | None:
     """Return when a step of a job happened, or None if the device did not report a time.
 
     The reported time is corrected by the offset of the device's clock. Then it is raised to the earliest time that the
     policy, the previous steps and the courier's positions allow. It is never later than the report.
     """
+    progress = report.progress
     if not progress.HasField("occurred_time"):
         return None
     now_us, offset_us = context.now_us, context.live.clock_offset_us(job.courier_id)
@@ -342,10 +388,9 @@ def occurrence_of_step(
     ):
         if at_us < least_us:
             at_us, found.bound = least_us, bound
-    if progress.step != FAILED and at_us < now_us:  # a courier can give up anywhere
-        seen = _with_last_stop(state, trail_of(state, job.courier_id), job)
-        stop = state.visit(job.job_id, reported_stop(progress.step, progress.stop)).point
-        possible_us = first_possible_us(seen, *stop, at_us, now_us, reach_of(state.policy))
+    if report.step in PROGRESS_STEPS and at_us < now_us:  # a courier can give up or turn round anywhere
+        seen = _with_last_stop(trail_of(state, job.courier_id), job)
+        possible_us = first_possible_us(seen, *report.visit.point, at_us, now_us, reach_of(state.policy))
         if possible_us > at_us:
             at_us, found.bound = possible_us, events_pb.OCCURRED_BOUND_POSITIONS
     if at_us > now_us:
@@ -356,13 +401,13 @@ def occurrence_of_step(
 
 def previous_step_us(job: job_pb.Job) -> int:
     """Return the time of the last step of the job so far."""
-    reported_us = (max(stop.arrived_us, stop.ended_us) for stop in progress_of(job))
+    reported_us = (max(micros(stop.arrive_time), micros(stop.end_time)) for stop in job.stops)
     return max(micros(part_of_courier(job).assign_time), *reported_us)
 
 
-def _with_last_stop(state: MarketState, seen: Sightings, job: job_pb.Job) -> Sightings:
+def _with_last_stop(seen: Sightings, job: job_pb.Job) -> Sightings:
     """Add the last served stop of the job to the sightings, because the courier needs time to travel from there."""
-    for visit, stop in reversed(list(zip(state.visits(job.job_id), progress_of(job), strict=True))):
-        if stop.ended_us and not stop.failed:
-            return seen.with_position(stop.ended_us, *visit.point)
+    for stop in reversed(job.stops):
+        if stop.state == job_pb.STOP_STATE_SERVED:
+            return seen.with_position(micros(stop.end_time), *point_of(stop.place.position))
     return seen

@@ -6,10 +6,11 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.ids import keyed_hash, pack
+from dispatcher.core.messages import copied
 from dispatcher.core.times import timestamp
-from dispatcher.market.job_model.lifecycle import HELD, UNASSIGNED
-from dispatcher.market.job_model.stops import FIRST, LAST, is_open, proof_of, stop_text
-from dispatcher.market.shared.job_checks import check_stop_number, job_aboard
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import BETWEEN, LAST, latest_attempt, stop_of, stop_text
+from dispatcher.market.shared.job_checks import job_aboard
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import events_pb2 as events_pb
@@ -24,27 +25,23 @@ DIGITS = 6
 WRONG_CODE = "WRONG_CODE"
 
 
-def stop_code(state: MarketState, job: job_pb.Job, number: int) -> str:
+def stop_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop) -> str:
     """Return the code that the courier needs at a stop; empty if there is none, or if it is no longer of use."""
-    if (
-        proof_of(job.spec, number) != job_pb.PROOF_KIND_CODE
-        or job.state not in UNASSIGNED | HELD
-        or not is_open(job, number)
-    ):
+    if stop.proof != job_pb.PROOF_KIND_CODE or stop.state != job_pb.STOP_STATE_OPEN or job.state == lifecycle.QUOTED:
         return ""
-    seed = [0, *(record.code_seed for record in job.stops), job.follow_up.code_seed][number] or number
-    digits = int.from_bytes(keyed_hash(state.secret, pack(("code", stop_text(seed), job.job_id))), "big")
+    seed = stop.code_seed or str(stop.stop_id)
+    digits = int.from_bytes(keyed_hash(state.secret, pack(("code", seed, job.job_id))), "big")
     return f"{digits % 10**DIGITS:0{DIGITS}d}"
 
 
-def _check_code(state: MarketState, job: job_pb.Job, number: int, given: str) -> None:
-    stop = stop_text(number)
+def _check_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, given: str) -> None:
+    name = stop_text(stop)
     if not given:
-        where = f"the {stop}" if number in (FIRST, LAST) else stop
-        text = f"this job needs its {stop} code: ask for it at {where}, and send it in the field code"
+        where = name if stop.purpose == BETWEEN else f"the {name}"
+        text = f"this job needs its {name} code: ask for it at {where}, and send it in the field code"
         raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
-    if given != stop_code(state, job, number):
-        text = f"this is not the {stop} code of job {job.job_id!r}: ask for the code again"
+    if given != stop_code(state, job, stop):
+        text = f"this is not the {name} code of job {job.job_id!r}: ask for the code again"
         raise WrongState(WRONG_CODE, text, job_id=job.job_id)
 
 
@@ -57,8 +54,8 @@ MAX_PROOFS = 5
 @decides(commands.AddProof)
 def add_proof(state: MarketState, request: commands.AddProof, context: Context) -> str:
     """Add a file to a job that the courier has picked up. A file that the job already has changes nothing."""
-    job, proof = job_aboard(state, request.job_id, request.courier_id, "a proof"), request.proof
-    check_stop_number(job, proof.stop, "stop")
+    job, proof = job_aboard(state, request.job_id, request.courier_id, "a proof"), copied(request.proof)
+    proof.stop = (latest_attempt(job, stop_of(job, proof.stop)) if proof.stop else job.stops[LAST]).stop_id
     if any((known.kind, known.sha256, known.stop) == (proof.kind, proof.sha256, proof.stop) for known in job.proofs):
         return job.job_id
     if sum(known.stop == proof.stop for known in job.proofs) >= MAX_PROOFS:
@@ -68,12 +65,12 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
     return job.job_id
 
 
-def check_proof(state: MarketState, job: job_pb.Job, number: int, code: str) -> None:
+def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code: str) -> None:
     """Raise WrongState if an open stop cannot be completed, because the proof that it requires is missing."""
-    required = proof_of(job.spec, number)
+    required = stop.proof
     if required == job_pb.PROOF_KIND_CODE:
-        _check_code(state, job, number, code)
-    elif required and all((proof.kind, proof.stop or LAST) != (required, number) for proof in job.proofs):
-        kind, what = choice_text(job_pb.ProofKind, required), "this job" if number == LAST else stop_text(number)
+        _check_code(state, job, stop, code)
+    elif required and all((proof.kind, proof.stop) != (required, stop.stop_id) for proof in job.proofs):
+        kind, what = choice_text(job_pb.ProofKind, required), stop_text(stop) if stop.purpose == BETWEEN else "this job"
         text = f"{what} needs a {kind} as proof of delivery: call AddProof, then report COMPLETED again"
         raise WrongState("PROOF_REQUIRED", text, job_id=job.job_id, kind=kind)

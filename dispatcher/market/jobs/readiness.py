@@ -8,16 +8,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import (
-    FIRST,
-    StopKey,
-    is_open,
-    key_of,
-    plan_stop,
-    progress_of,
-    ready_us,
-    wanted_us,
-)
+from dispatcher.market.job_model.stops import FIRST, StopKey, key_of, plan_stop, ready_us, wanted_us
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rules import Context, decides
@@ -39,19 +30,19 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
     """Record that the goods are ready, or when they will be. Prices, promise and courier stay as they are."""
     now_us = context.now_us
     job = state.job(request.job_id)
-    owner = {"client": job.client_id, "vendor": job.spec.vendor_id, "operator": request.reporter_id}.get(context.role)
+    owner = {"client": job.client_id, "vendor": job.vendor_id, "operator": request.reporter_id}.get(context.role)
     if request.reporter_id != owner:
         raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another {context.role}", job_id=job.job_id)
-    if job.spec.kind != types_pb.JOB_KIND_DELIVERY:
+    if job.kind != types_pb.JOB_KIND_DELIVERY:
         raise WrongState("JOB_KIND", "only deliveries have a ready time: use QuoteChange for a ride", job_id=job.job_id)
-    if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or not is_open(job, FIRST):
+    if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or job.state == lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time cannot change now"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     at_us = max(micros(request.ready_time), micros(job.place_time)) if request.HasField("ready_time") else now_us
     earliest_us = wanted_us(job) - MOST_MOVED_US
     # Repeated reports must not keep a courier waiting without end.
     since_us = micros(job.assign_time) if job.state in lifecycle.HELD else now_us
-    closes_us = state.visit(job.job_id, FIRST).before_us
+    closes_us = state.visits[job.job_id][FIRST].before_us
     latest_us = max(min(max(wanted_us(job), since_us) + MOST_MOVED_US, closes_us), now_us)
     if not earliest_us <= at_us <= latest_us:
         side, bound_us = ("before", earliest_us) if at_us < earliest_us else ("after", latest_us)
@@ -93,8 +84,12 @@ def answerable_from_us(job: job_pb.Job) -> int:
 
 def pay_for_pickup_wait(state: MarketState, job: job_pb.Job) -> policy_pb.Tariff | None:
     """Return the tariff of the pay for waiting at the pickup. A wait for the market's estimate has no free minutes."""
-    tariff = tariff_for(job.spec.kind, state.policy_of(job).pays)
-    if tariff and job.HasField("estimated_ready_time") and progress_of(job)[FIRST].arrived_us < answerable_from_us(job):
+    tariff = tariff_for(job.kind, state.policy_of(job).pays)
+    if (
+        tariff
+        and job.HasField("estimated_ready_time")
+        and micros(job.stops[FIRST].arrive_time) < answerable_from_us(job)
+    ):
         tariff = copied(tariff)
         tariff.ClearField("waiting_free")
     return tariff
@@ -104,7 +99,7 @@ def already_paid_us(state: MarketState, job: job_pb.Job, tariff: policy_pb.Tarif
     """Return how much of the wait at a pickup since ``from_us`` the courier's other jobs have paid at this tariff."""
     paid_us = 0
     for other in (state.jobs[job_id] for job_id in state.couriers[job.courier_id].job_ids):
-        shared_us = progress_of(other)[FIRST].ended_us - from_us - span(tariff.waiting_free)
+        shared_us = micros(other.stops[FIRST].end_time) - from_us - span(tariff.waiting_free)
         if shared_us > 0 and tariff.waiting_per_minute:
             amount = sum(line.minor_units for line in other.pay.lines if line.kind == WAITING)
             paid_us += min(shared_us, amount * 60 * SECOND // tariff.waiting_per_minute)

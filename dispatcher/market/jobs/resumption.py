@@ -11,11 +11,10 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import requeued
-from dispatcher.market.job_model.stops import FIRST, key_of, places_of, point_of, proof_of, reported_stop
-from dispatcher.market.jobs.progress import occurrence_of_step
+from dispatcher.market.job_model.stops import FIRST, PICKUP_ID, key_of, point_of
+from dispatcher.market.jobs.progress import occurrence_of_step, read_report
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import most_jobs, plan_with
-from dispatcher.market.shared.job_checks import check_stop_number
 from dispatcher.market.shared.plausibility import flag_progress
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
@@ -30,7 +29,7 @@ from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 
 # Reports that do not claim the job.
-GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW)
+GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW, *lifecycle.FOLLOW_UP_STEPS)
 
 
 def prepare_report(state: MarketState, request: ReportProgressRequest, context: Context) -> None:
@@ -66,7 +65,7 @@ def return_job(
         else:
             _give_back(state, job, kept, plan.stops, now_us, context)
             _repeat_arrival(kept, request.progress, context)
-            if key_of(plan.stops[0]) == (job.job_id, FIRST):
+            if key_of(plan.stops[0]) == state.visits[job.job_id][FIRST].key:
                 _imply_pickup(state, job, kept, request.progress, context)
 
 
@@ -94,7 +93,7 @@ def _continue_shift(
     drafts: Drafts,
 ) -> None:
     """Bring the courier online as in their last shift, at their last known position."""
-    seen = seen or commands.SeenAt(*point_of(places_of(job.spec)[FIRST].position), micros(kept.assign_time))
+    seen = seen or commands.SeenAt(*point_of(job.stops[FIRST].place.position), micros(kept.assign_time))
     online = events_pb.CourierOnline(
         courier_id=courier.courier_id,
         courier_number=state.courier_index[courier.courier_id],
@@ -135,7 +134,7 @@ def _give_back(
 
 def _repeat_arrival(kept: snapshot_pb.InterruptedJob, progress: courier_pb.Progress, drafts: Drafts) -> None:
     """Restore the arrival at the pickup. Skip it for a report without a time: the silence would be paid."""
-    is_arrival = progress.step == courier_pb.PROGRESS_STEP_ARRIVED
+    is_arrival = progress.step == courier_pb.PROGRESS_STEP_ARRIVED and progress.stop in (0, PICKUP_ID)
     if kept.HasField("arrive_time") and progress.HasField("occurred_time") and not is_arrival:
         occurred = events_pb.Occurred(time=kept.arrive_time, reported_time=kept.arrive_time)
         arrived = events_pb.CourierArrived(job_id=kept.job_id, courier_id=kept.courier_id, occurred=occurred)
@@ -153,10 +152,10 @@ def _imply_pickup(
 
     Its time is estimated, and no waiting is priced. A pickup that needs a code must be reported.
     """
-    if reported_stop(progress.step, progress.stop) == FIRST or proof_of(job.spec, FIRST):
+    report = read_report(state, job, progress)
+    if report.visit.rank == FIRST or job.stops[FIRST].proof:
         return
-    check_stop_number(job, progress.stop, "progress.stop")
-    when = occurrence_of_step(state, job, progress, context)
+    when = occurrence_of_step(state, job, report, context)
     at_us = context.now_us if when is None else micros(when.time)
     earliest_us = max(micros(kept.assign_time), micros(kept.arrive_time))
     occurred = events_pb.Occurred(time=timestamp(max(at_us - span(job.trip_duration), earliest_us)))

@@ -10,7 +10,7 @@ from dispatcher.market.shared.reservations import reschedule
 from dispatcher.market.shared.updates import keep_from_courier, push_period, update_plan_columns
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.state.rounds import job_rows, update_zone_columns
+from dispatcher.market.state.rounds import row_without_zones, update_zone_columns
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.surge import SurgeField
 from geo.zones.geojson import zones_of_log
@@ -162,8 +162,8 @@ def zones_set(state: MarketState, event: Event) -> None:
 
 def _recompute_queue(state: MarketState) -> None:
     """Compute the rows of all open jobs again: they depend on the policy."""
-    rows = job_rows([state.jobs[job_id] for job_id in state.queue], state.job_rules, state.zones)
-    state.queue.update(zip(list(state.queue), rows, strict=True))
+    rows = [row_without_zones(state.jobs[job_id], state.visits[job_id], state.job_rules) for job_id in state.queue]
+    state.queue.update(zip(list(state.queue), update_zone_columns(rows, state.zones), strict=True))
 
 
 def pair_blocked(state: MarketState, event: Event) -> None:

@@ -273,9 +273,9 @@ def _fill_pickup_route(offer: offer_pb.Offer, state: MarketState, job: job_pb.Jo
     """Fill in the distance and the duration to the pickup, including the stops before it."""
     here = point_of(state.last_position(offer.courier_id, context.live.seen(offer.courier_id)))
     for stop in offer.plan:
-        there = state.visit(*key_of(stop)).point
+        there = state.visit(stop).point
         offer.pickup_distance_metres += route_metres(state, offer.courier_id, here, there)
         here = there
-        if key_of(stop) == (job.job_id, FIRST):
+        if key_of(stop) == state.visits[job.job_id][FIRST].key:
             set_span(offer.pickup_duration, max(micros(stop.expected_time) - context.now_us, 0))
             return

@@ -6,28 +6,24 @@ courier, the rest of the trip is checked, priced and offered like a job of its o
 
 from __future__ import annotations
 
-from copy import copy
-
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros
+from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market.changes.jobs import courier_position, has_deadline
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import cash_due
-from dispatcher.market.job_model.loads import MOST_NUMBER, last_handover, part_of_courier, stops_ended, with_handover
+from dispatcher.market.job_model.loads import last_handover, part_of_courier
 from dispatcher.market.job_model.promises import trip_of
+from dispatcher.market.job_model.schedule import legs_of
 from dispatcher.market.job_model.stops import (
-    LAST,
+    FIRST,
+    HANDOVER,
     SAME_PLACE_M,
-    StopKey,
-    is_open,
-    key_of,
-    legs_of,
-    places_of,
-    plan_stop,
+    open_stops,
     point_of,
+    route_of,
+    with_route,
 )
 from dispatcher.market.jobs.progress import job_floor
 from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
@@ -35,6 +31,7 @@ from dispatcher.market.operations.decide import about_job
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, record, required
+from dispatcher.market.shared.job_checks import about_field, check_room_for_stops
 from dispatcher.market.state.changes import drop_change, forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -52,7 +49,6 @@ from dispatcher.money.prices import (
     set_prices,
 )
 from geo.travel.models import one_great_circle_m
-from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
@@ -71,7 +67,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     rest = _rest(state, changed, job.pay.total.minor_units - sum(line.minor_units for line in earned), now_us)
     set_prices(changed, job.fare, rest.pay, job.surge)
     changed.courier_id, changed.offer_id = chosen.courier_id, ""
-    with_rest = _state_with(state, rest)
+    with_rest = state.supposing(rest)
     plan = checked_plan(with_rest, rest, chosen, context)
 
     record(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **about_job(job))
@@ -80,7 +76,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     handed.job.CopyFrom(changed)
     handed.postings.CopyFrom(ledger.handover(job, earned))
     if state.phones is not None:
-        trail = JobTrail(_state_with(state, changed), changed, now_us)
+        trail = JobTrail(state.supposing(changed), changed, now_us)
         trail.record.Clear()
         trail.vouch(last_handover(changed), now_us)
         handed.evidence.CopyFrom(trail.record)
@@ -92,7 +88,9 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
         context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     first = len(context.events)
     draft_offer(with_rest, rest, chosen, plan, decision_id, context)
-    _relate_to_whole_job(context.events[first], context.events[first + 1], changed)
+    made, accepted = context.events[first : first + 2]
+    made.offer_made.offer.jobs[0].handed_over = True
+    accepted.offer_answered.ClearField("expected")  # the times announced to the client are about the real pickup
     return job.job_id
 
 
@@ -107,26 +105,25 @@ def _check(job: job_pb.Job, chosen: Assignment) -> None:
     if chosen.mode != AGREED:
         text = "must be ASSIGNMENT_MODE_AGREED: ask the courier first, because the load cannot wait in the queue"
         raise InvalidField("assignment.mode", text, "AGREEMENT_REQUIRED")
-    if len(job.spec.stops) >= MOST_NUMBER:
-        raise WrongState("TOO_MANY_STOPS", f"a job can have at most {MOST_NUMBER} stops: cancel it", job_id=job.job_id)
 
 
 def _with_stop(
     state: MarketState, job: job_pb.Job, request: InterveneRequest, seen: commands.SeenAt | None, now_us: int
 ) -> job_pb.Job:
     """Return a copy of the job with the stop of the handover, and with the trip that leads there."""
-    number = last_handover(job)
+    ahead = open_stops(job)
+    behind = route_of(job)[: -len(ahead)]
     # A courier who has not collected the load yet leaves it where it is.
-    awaited = places_of(job.spec)[number] if is_open(job, number) else None
+    awaited = ahead.pop(FIRST).place if ahead[FIRST].purpose == HANDOVER else None
     chosen = request.handover_place if request.HasField("handover_place") else awaited
     place = chosen or _place_of_courier(state, job, seen)
-    changed, here = with_handover(job, place, now_us), point_of(place.position)
-    try:
+    handover = job_pb.JobStop(purpose=HANDOVER, place=place, handover_time=timestamp(now_us))
+    changed = with_route(job, [*behind, handover, *ahead])
+    check_room_for_stops(changed)
+    with about_field("handover_place.position"):
         # A stop that the courier has reached and not ended is left to the next courier.
-        driven = driven_since_last_stop(state, job, here, now_us, passed=stops_ended(job))
+        driven = driven_since_last_stop(state, job, point_of(place.position), now_us, passed=len(behind))
         fill_trip(state, changed, now_us, driven)
-    except InvalidField as error:
-        raise InvalidField("handover_place.position", error.description, error.reason) from error
     drop_change(changed, BY_OPERATOR)
     forget_courier(changed)
     for stop in changed.stops:
@@ -137,13 +134,12 @@ def _with_stop(
 def _place_of_courier(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Place:
     """Return where the job's courier is. Raise InvalidField if the client would learn from it where they live."""
     here = courier_position(state, job, seen)
+    for stop in route_of(job):
+        if one_great_circle_m(*point_of(stop.place.position), *here) <= SAME_PLACE_M:
+            return stop.place
     if is_near_home(state, job.courier_id, here):
-        stops = (visit.point for visit in state.visits(job.job_id))
-        known = next((stop for stop in stops if one_great_circle_m(*stop, *here) <= SAME_PLACE_M), None)
-        if known is None:
-            text = "is required, because the client sees it and the courier may be at home: name a meeting place"
-            raise InvalidField("handover_place", text, "PLACE_REQUIRED")
-        here = known
+        text = "is required, because the client sees it and the courier may be at home: name a meeting place"
+        raise InvalidField("handover_place", text, "PLACE_REQUIRED")
     return types_pb.Place(position={"latitude": here[0], "longitude": here[1]})
 
 
@@ -172,37 +168,18 @@ def _rest(state: MarketState, changed: job_pb.Job, least_pay: int, now_us: int) 
     """
     rest = part_of_courier(changed)
     rest.state, rest.courier_id, rest.offer_id = lifecycle.QUEUED, "", ""
-    for name in ("arrive_time", "pickup_time", *(() if has_deadline(changed) else ("promise_time",))):
-        rest.ClearField(name)
+    for name in ("arrive_time", "end_time"):
+        rest.stops[FIRST].ClearField(name)
+    if not has_deadline(changed):
+        rest.ClearField("promise_time")
     fill_trip(state, rest, now_us)
     priced = job_pb.Job(
-        spec=rest.spec, trip_distance_metres=rest.trip_distance_metres, trip_duration=rest.trip_duration
+        stops=rest.stops, trip_distance_metres=rest.trip_distance_metres, trip_duration=rest.trip_duration
     )
     priced.pay.total.currency_code = changed.pay.total.currency_code
-    if (rates := state.rules_of(changed).rates.get(changed.spec.kind)) is not None:
+    if (rates := state.rules_of(changed).rates.get(changed.kind)) is not None:
         price_job(priced, *rates, state.policy_of(changed), applied_surge(changed))
     missing = max(least_pay - priced.pay.total.minor_units, 0)
     append_line(priced.pay, types_pb.PriceLine(kind=CARRIED_OVER, minor_units=missing, why=FROM_EARLIER_PRICE))
     rest.pay.CopyFrom(priced.pay)
     return rest
-
-
-def _state_with(state: MarketState, job: job_pb.Job) -> MarketState:
-    """Return a copy of the state with another record of a job."""
-    changed = copy(state)
-    changed.jobs, changed.itineraries = state.jobs | {job.job_id: job}, {}
-    return changed
-
-
-def _relate_to_whole_job(made: events_pb.Event, accepted: events_pb.Event, job: job_pb.Job) -> None:
-    """Give the stops in the offer of a job's rest the numbers that they have in the whole job."""
-    offer, handover = made.offer_made.offer, last_handover(job)
-    for stop in offer.plan:
-        job_id, number = key_of(stop)
-        if job_id == job.job_id and number != LAST:
-            stop.CopyFrom(plan_stop(StopKey(job_id, handover + number), micros(stop.expected_time)))
-    (offered,) = offer.jobs
-    offered.handed_over = True
-    del offered.cash[:]
-    offered.cash.extend(due for due in cash_due(job) if not 0 < due.number < handover)
-    accepted.offer_answered.ClearField("expected")  # the times announced to the client are about the real pickup

@@ -7,23 +7,30 @@ from dispatcher.core.formatting import moment_text
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import STEPS, micros, span, timestamp
+from dispatcher.market.changes.follow_ups import choose_follow_up
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import post_cash
 from dispatcher.market.job_model.stops import (
     FIRST,
-    StopKey,
-    is_open,
+    LAST,
+    PICKUP_ID,
+    close_stops,
+    end_stop,
     is_returning,
-    plan_stop,
-    record_pickup,
-    reported_stop,
-    stop_numbers,
+    stop_of,
 )
-from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
+from dispatcher.market.jobs.progress import (
+    COMPLETED,
+    FAILED,
+    draft_consequences,
+    draft_step,
+    previous_step_us,
+    read_report,
+)
 from dispatcher.market.jobs.resumption import GIVING_UP, can_return, return_job
 from dispatcher.market.operations.decide import about_job
 from dispatcher.market.shared.interventions import check_reason, record
-from dispatcher.market.shared.job_checks import check_at_most, check_stop_number, ended_job
+from dispatcher.market.shared.job_checks import check_at_most, ended_job
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -41,29 +48,33 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     done, step = request.completion, request.completion.step or COMPLETED
     job = ended_job(state, context.item_id, context.past)
     seen = context.live.seen(job.courier_id)
-    is_end = step == COMPLETED and not done.stop
+    is_end = step == COMPLETED and done.stop in (0, job.stops[LAST].stop_id)
     if is_end and lifecycle.is_lost(job):
         _complete_lost_job(state, job, request, context.now_us, context)
         return job.job_id
     _check_held(job)
-    check_stop_number(job, done.stop, "completion.stop")
-    if done.nobody_there and step != FAILED:
-        raise InvalidField("completion.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
-    if step == FAILED and is_open(job, FIRST):
+    progress = courier_pb.Progress(
+        step=step,
+        stop=done.stop,
+        nobody_there=done.nobody_there,
+        place=done.place if done.HasField("place") else None,
+        reason=request.reason if step in GIVING_UP else "",
+    )
+    report = read_report(state, job, progress, "completion")
+    if step == FAILED and job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is not picked up: record the pickup first, or unassign or cancel the job"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     previous_us = previous_step_us(job)
     at_us = _checked_time(state, done, previous_us, context.now_us)
-    stop = plan_stop(StopKey(job.job_id, reported_stop(step, done.stop)))
     kind = pb.INTERVENTION_KIND_COMPLETE_JOB if is_end else pb.INTERVENTION_KIND_RECORD_STEP
-    record(context, kind, request, **about_job(job), stop=stop.kind, stop_number=stop.number)
-    if step == COMPLETED and is_open(job, FIRST):
-        job = _pick_up(state, job, max(previous_us, at_us - span(job.trip_duration)), context)
-    progress = courier_pb.Progress(step=step, stop=done.stop, nobody_there=done.nobody_there)
-    if step in GIVING_UP:
-        progress.reason = request.reason
+    record(context, kind, request, **about_job(job), stop=report.stop.purpose, stop_id=report.stop.stop_id)
+    if step in lifecycle.FOLLOW_UP_STEPS:
+        choose_follow_up(state, job, report.stop, progress, lifecycle.OPERATOR, at_us, context)
+        return job.job_id
+    if report.step == COMPLETED and job.state != lifecycle.PICKED_UP:
+        job = _pick_up(job, max(previous_us, at_us - span(job.trip_duration)), context)
     first = len(context.events)
-    draft_step(state, job, progress, at_us, context, is_timed=done.HasField("occurred_time"))
+    draft_step(state, job, report, at_us, context, is_timed=done.HasField("occurred_time"))
     draft_consequences(state, seen, at_us, context.now_us, context)
     for event in context.events[first:]:
         _mark(event, at_us)
@@ -77,7 +88,7 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
     if job is None or kept is None or done.step in GIVING_UP or not can_return(state, job, kept, context.now_us):
         return
     check_reason(request)
-    check_stop_number(job, done.stop, "completion.stop")
+    stop_of(job, done.stop or PICKUP_ID, "completion.stop")
     _checked_time(state, done, micros(kept.assign_time), context.now_us)
     progress = courier_pb.Progress(job_id=job.job_id, step=courier_pb.PROGRESS_STEP_PICKED_UP)
     return_job(
@@ -95,22 +106,20 @@ def _complete_lost_job(
     at, rule = timestamp(min(at_us, micros(job.end_time))), state.policy_of(job).jobs.lost_contact
     shares = rule.fare_basis_points, rule.pay_basis_points
     postings = ledger.lost_contact(job, *shares, state.policy.tax_basis_points, rest=True)
-    post_cash(postings, job, [number for number in stop_numbers(job.spec)[1:] if is_open(job, number)])
+    post_cash(postings, job, [stop.stop_id for stop in job.stops if stop.state == job_pb.STOP_STATE_CANCELLED])
     record(drafts, pb.INTERVENTION_KIND_COMPLETE_JOB, request, postings, **about_job(job))
     event = drafts.add(lost_job_completed=events_pb.LostJobCompleted(job=job))
     done = event.lost_job_completed.job
     for stop in done.stops:
-        if not stop.HasField("end_time"):
-            stop.end_time.CopyFrom(at)
+        if stop.state == job_pb.STOP_STATE_CANCELLED:
+            end_stop(done, stop, at)
+    close_stops(done)
     done.sequence, done.ended_by = event.sequence, lifecycle.OPERATOR
     done.end_time.CopyFrom(at)
     done.end_report_time.CopyFrom(job.end_time)
     for name in ("end_reason", "fault", "fault_reason", "why"):
         done.ClearField(name)
-    if is_returning(job):
-        done.follow_up.returned = True
-    else:
-        done.state = lifecycle.COMPLETED
+    done.state = lifecycle.FAILED if is_returning(job) else lifecycle.COMPLETED
     ledger.add_to_totals(done.money, postings)
 
 
@@ -140,12 +149,11 @@ def _checked_time(state: MarketState, done: Completion, previous_us: int, now_us
     return occurred_us
 
 
-def _pick_up(state: MarketState, job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
+def _pick_up(job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
     """Draft a pickup that nobody has reported, at an estimated time. Return the job as it is afterwards."""
-    draft_step(state, job, courier_pb.Progress(step=courier_pb.PROGRESS_STEP_PICKED_UP), at_us, drafts, is_timed=False)
-    _mark(drafts.events[-1], at_us)
+    _mark(drafts.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=job.courier_id)), at_us)
     job = copied(job)
-    record_pickup(job, timestamp(at_us))
+    end_stop(job, job.stops[FIRST], timestamp(at_us))
     return job
 
 

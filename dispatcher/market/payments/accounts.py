@@ -9,8 +9,8 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
 from dispatcher.core.times import timestamp
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import Report, add_cash
-from dispatcher.market.job_model.stops import LAST, StopKey, is_open, keys_of
+from dispatcher.market.job_model.cash import Report, add_cash, takes_cash
+from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.shared.interventions import record
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -34,30 +34,35 @@ def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
 
     Every decision with postings passes through here. ``state``: before the events.
     """
-    ended: set[StopKey] = set()
+    ended: set[int] = set()
     for event in events:
         kind = event.WhichOneof("body")
         if kind not in WITH_POSTINGS:
             continue
         body = getattr(event, kind)
         job = _job(state, paid_for(body)[0], events)
-        if job is not None and isinstance(body, Report):
+        if (
+            job is not None
+            and takes_cash(job)
+            and (isinstance(body, Report) or (kind == "job_failed" and body.returned))
+        ):
             stops = {key: served for key, served in _stops_ended_by(body, job).items() if key not in ended}
             ended.update(stops)
-            add_cash(body, job, [key.number for key, served in stops.items() if served])
+            add_cash(body, job, [key for key, served in stops.items() if served])
         if body.postings.legs and _is_on_account(state, job, body.postings):
             body.postings.on_account = True
 
 
-def _stops_ended_by(body: Report, job: job_pb.Job) -> dict[StopKey, bool]:
-    """Return the stops that a report ends, and whether each was served.
+def _stops_ended_by(body: Report, job: job_pb.Job) -> dict[int, bool]:
+    """Return the ids of the stops that a report ends, and whether each was served. A decision reports on one job.
 
     Apps may skip reports, so a report about the last stop ends all stops before it as served.
     """
-    number, step = (body.stop or LAST, body.step) if isinstance(body, events_pb.StopReported) else (LAST, COMPLETED)
-    stops = {key: True for key in keys_of(job)[:LAST] if number == LAST and is_open(job, key.number)}
+    *earlier, last = open_stops(job)
+    stop_id, step = (body.stop, body.step) if isinstance(body, events_pb.StopReported) else (last.stop_id, COMPLETED)
+    stops = {stop.stop_id: True for stop in earlier if stop_id == last.stop_id}
     if step in (COMPLETED, FAILED):
-        stops[StopKey(job.job_id, number)] = step == COMPLETED
+        stops[stop_id] = step == COMPLETED
     return stops
 
 
@@ -74,7 +79,7 @@ def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_p
     The client of a cash job cannot be charged at once, so nobody is paid at once for it, except by an adjustment. Other
     jobs keep the terms of the policy that priced them until they end. All other money follows the present policy.
     """
-    if job is not None and job.spec.pays_cash and any(leg.line != ADJUSTMENT for leg in postings.legs):
+    if job is not None and job.pays_cash and any(leg.line != ADJUSTMENT for leg in postings.legs):
         return True
     policy = state.policy if job is None or job.state in lifecycle.TERMINAL else state.policy_of(job)
     return policy.payments.on_account

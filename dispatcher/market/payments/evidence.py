@@ -14,7 +14,7 @@ import numpy as np
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.job_model.loads import part_of_courier
-from dispatcher.market.job_model.stops import FIRST, progress_of
+from dispatcher.market.job_model.stops import FIRST, route_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
@@ -63,21 +63,21 @@ def trail_of(state: MarketState, courier_id: str, since_us: int = 0) -> Sighting
 class JobTrail:
     """The positions of a job's courier during this shift, compared with the job's stops.
 
-    Stops have the numbers of dispatcher.market.job_model.stops. Times are market time in microseconds.
+    A stop is an index in the job's route. Times are market time in microseconds.
     """
 
     def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:
         self._state, self.job, self._now_us = state, job, now_us
         self._reach, bounds = reach_of(state.policy), state.job_rules.plausibility
         self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
-        self._points = [visit.point for visit in state.visits(job.job_id)]
-        self._first, self._last = progress_of(job)[FIRST], len(self._points) - 1
+        self._points = [visit.point for visit in state.visits[job.job_id]]
+        self._picked_up_us, self._last = micros(job.stops[FIRST].end_time), len(self._points) - 1
         # A job that has come back after a silence is older than the shift.
         online_us = min(micros(state.couriers[job.courier_id].online_time), micros(job.assign_time)) // 1000 * 1000
         self._seen = trail_of(state, job.courier_id, online_us)
         # A job that was picked up before the market kept evidence begins at its first stop.
         self.record = copied(
-            state.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._first.ended_us))
+            state.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._picked_up_us))
         )
 
     def leave(self, stop: int, at_us: int) -> None:
@@ -118,21 +118,21 @@ class JobTrail:
 
         ``is_abandoned``: the job ends without its fare. Then only the trip counts, and no ordered time.
         """
-        drive = self._trip(is_abandoned=is_abandoned) if self._first.ended_us else self._drive_to_first_stop(JITTER_M)
+        drive = self._trip(is_abandoned=is_abandoned) if self._picked_up_us else self._drive_to_first_stop(JITTER_M)
         time = self._time(is_abandoned=is_abandoned)
         return Finding(drive.share * time.share, drive.facts + time.facts)
 
     def served_share(self) -> float:
         """Return the driven share of the route to the last stop that the courier has served or found nobody at."""
-        records = enumerate(self.job.stops, 1)
-        served = (n for n, one in records if one.nobody_there or (one.HasField("end_time") and not one.failed))
+        records = enumerate(route_of(self.job))
+        served = (n for n, one in records if one.nobody_there or one.state == job_pb.STOP_STATE_SERVED)
         served_m = self._legs_m(max(served, default=FIRST))
         return min(self._driven_m(self._last) / served_m, 1.0) if served_m else 1.0
 
     def _drive_to_first_stop(self, least_m: float) -> Finding:
         """Check that the courier has come ``least_m`` nearer to the first stop, and was there if they reported it."""
         times_us, metres = self._around(FIRST, micros(self.job.assign_time))
-        has_arrived = self._first.arrived_us or self._first.ended_us
+        has_arrived = self.job.stops[FIRST].HasField("arrive_time") or self._picked_up_us
         is_there = not has_arrived or metres.min(initial=np.inf) <= self._at_stop_m
         if is_there and self._approach_m(times_us, metres) >= least_m:
             return Finding(1.0)
@@ -148,7 +148,7 @@ class JobTrail:
         left_m = trip_m - self._driven_m(self._last)
         if left_m < 1:
             return Finding(1.0)
-        elapsed = duration(max(self._now_us - self._first.ended_us, 0))
+        elapsed = duration(max(self._now_us - self._picked_up_us, 0))
         fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, metres=left_m, elapsed=elapsed)
         return Finding(1 - left_m / trip_m, (fact,))
 
@@ -169,7 +169,7 @@ class JobTrail:
         if engaged_us > ordinary_us:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
             return Finding(ordinary_us / engaged_us, (fact,))
-        missing_us = span(job.stop_duration) - spent_us if self._first.ended_us else 0
+        missing_us = span(job.stop_duration) - spent_us if self._picked_up_us else 0
         if missing_us > SHORT_US:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_ORDERED_TIME, elapsed=duration(missing_us))
             return Finding(1 - missing_us / trip_us, (fact,))

@@ -13,7 +13,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.reasons import why_of, with_why
 from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
 from dispatcher.market.job_model.loads import part_of_courier
-from dispatcher.market.job_model.stops import FIRST, LAST, progress_of
+from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP_ID, route_of, stop_of
 from dispatcher.market.payments.evidence import TRAIL_GAP_US, Finding, JobTrail, time_away_us
 from dispatcher.market.payments.holds import Hold, draft_hold
 from dispatcher.market.state.drafts import Drafts
@@ -51,9 +51,9 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
         hold = None
         match body := getattr(event, event.WhichOneof("body")):
             case events_pb.JobPickedUp():
-                _record_stop(state, body, FIRST, now_us)
+                _record_stop(state, body, PICKUP_ID, now_us)
             case events_pb.StopReported() if body.step in ENDS_STOP:
-                _record_stop(state, body, body.stop or len(state.visits(body.job_id)) - 1, now_us)
+                _record_stop(state, body, body.stop, now_us)
             case events_pb.JobReleased():
                 body.unproven_basis_points = _unproven(JobTrail(state, state.jobs[body.job_id], now_us).finding())
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
@@ -77,10 +77,10 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 
 
 def _record_stop(
-    state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported, stop: int, now_us: int
+    state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported, stop_id: int, now_us: int
 ) -> None:
     job, at_us = state.jobs[body.job_id], occurred_us(body, now_us)
-    trail = JobTrail(state, job, now_us)
+    trail, stop = JobTrail(state, job, now_us), route_of(job).index(stop_of(job, stop_id))
     if body.occurred.by_operator:
         trail.vouch(stop, at_us)
     else:
@@ -94,12 +94,12 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     if not (body.fare_waiting.minor_units or body.pay_waiting.minor_units):
         return
     job, record = trail.job, trail.record
-    policy, absent_us = state.policy_of(job), trail.absent_us(stop, progress_of(job)[stop].arrived_us, at_us)
+    policy, absent_us = state.policy_of(job), trail.absent_us(stop, micros(route_of(job)[stop].arrive_time), at_us)
     fare, pay = (
         min(line.minor_units, rounded(tariff.waiting_per_minute * absent_us, 60 * SECOND)) if tariff else 0
         for line, tariff in (
             (body.fare_waiting, state.fare_tariff(job)),
-            (body.pay_waiting, tariff_for(job.spec.kind, policy.pays)),
+            (body.pay_waiting, tariff_for(job.kind, policy.pays)),
         )
     )
     record.absent.CopyFrom(duration(span(record.absent) + absent_us))
@@ -130,7 +130,7 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
         if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
             _add_fact(hold, pb.PLAUSIBILITY_CHECK_LATE_REPORT, span(trail.record.late), _take(pay, late_top_up, TOP_UP))
     if isinstance(body, events_pb.JobCancelled):
-        arrived_us, ended_us = progress_of(job)[FIRST].arrived_us, occurred_us(body, now_us)
+        arrived_us, ended_us = micros(job.stops[FIRST].arrive_time), occurred_us(body, now_us)
         if arrived_us and 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
             # Only the courier says that they have waited, that the client did not come, or that they have arrived.
             holds_fee = body.by == job_pb.ACTOR_COURIER or (not by_operator and absent_us == ended_us - arrived_us)
@@ -142,7 +142,7 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
         absent_pay = _take(pay, trail.record.absent_pay_minor_units, WAITING)
         _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, span(trail.record.absent), absent_pay)
     if (
-        job.follow_up.kind
+        job.HasField("follow_up")
         and not by_operator
         and not (is_done and finding.share == 1 and _has_paused(state, job, body, now_us))
     ):
@@ -171,8 +171,8 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
 
 def _has_paused(state: MarketState, job: job_pb.Job, body: Settling, now_us: int) -> bool:
     """Return whether no stop after the pickup has ended before its window, such as that of a second attempt."""
-    ends_us = (stop.ended_us or occurred_us(body, now_us) for stop in progress_of(job)[1:])
-    visits = state.visits(job.job_id)[1:]
+    ends_us = (micros(stop.end_time) or occurred_us(body, now_us) for stop in route_of(job)[1:])
+    visits = state.visits[job.job_id][1:]
     return all(end_us + TRAIL_GAP_US >= visit.after_us for end_us, visit in zip(ends_us, visits, strict=True))
 
 
@@ -190,14 +190,14 @@ def _settle_reservation(state: MarketState, body: events_pb.ReservationEnded) ->
 
 def _late_top_up(state: MarketState, job: job_pb.Job, record: events_pb.JobEvidence, at_us: int) -> int:
     """Return what the floor of a job pays for time that only a late report adds, in minor units."""
-    trip_s, metres = (at_us - progress_of(job)[FIRST].ended_us) // SECOND, job.trip_distance_metres
+    trip_s, metres = (at_us - micros(job.stops[FIRST].end_time)) // SECOND, job.trip_distance_metres
     shown_s = max(trip_s - record.late.seconds, 0)
     return max(
         (
             floors.job_due(rule, trip_s, metres) - floors.job_due(rule, shown_s, metres)
             for policy in state.policies_since(job.policy_version)
             for rule in policy.floor.per_job
-            if rule.kind == job.spec.kind
+            if rule.kind == job.kind
         ),
         default=0,
     )

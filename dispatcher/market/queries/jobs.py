@@ -10,7 +10,8 @@ from dispatcher.core.times import micros
 from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.promises import patient_until_us
-from dispatcher.market.job_model.stops import Visit, wanted_us
+from dispatcher.market.job_model.schedule import Visit
+from dispatcher.market.job_model.stops import StopKey, wanted_us
 from dispatcher.market.jobs import proofs
 from dispatcher.market.operations import assignments
 from dispatcher.market.rounds import waits
@@ -37,14 +38,14 @@ def check_open_jobs(market: Market, client_id: str, more: int) -> None:
     limits.check_open_jobs_after(market.state, client_id, more)
 
 
-def visit(market: Market, job_id: str, number: int) -> Visit:
+def visit(market: Market, stop: StopKey | job_pb.PlanStop) -> Visit:
     """Return where and when a stop of a job is served."""
-    return market.state.visit(job_id, number)
+    return market.state.visit(stop)
 
 
-def stop_code(market: Market, job: job_pb.Job, number: int) -> str:
-    """Return the code for a stop between pickup and drop-off, or "" if the courier needs none any more."""
-    return proofs.stop_code(market.state, job, number)
+def stop_code(market: Market, job: job_pb.Job, stop: job_pb.JobStop) -> str:
+    """Return the code for a stop, or "" if the courier needs none any more."""
+    return proofs.stop_code(market.state, job, stop)
 
 
 def courier_for_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:

@@ -7,9 +7,10 @@ from collections.abc import Iterable, Iterator
 import numpy as np
 
 from dispatcher.core.errors import DamagedLog
-from dispatcher.core.times import SECOND, event_occurred_us
+from dispatcher.core.times import SECOND, event_occurred_us, micros
 from dispatcher.market.engine.market import Market
-from dispatcher.market.job_model.stops import has_ordered_time, is_estimated, places_of, point_of, progress_of, ready_us
+from dispatcher.market.job_model.schedule import ordered_until_us
+from dispatcher.market.job_model.stops import FIRST, LAST, is_estimated, points_of, ready_us
 from dispatcher.market.jobs.apply import is_timed
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import pace_of, profile_of
@@ -52,10 +53,10 @@ def _drives_directly(state: MarketState, pickup: events_pb.JobPickedUp) -> bool:
     job = state.job(pickup.job_id)
     if not is_timed(pickup) or len(state.couriers[job.courier_id].plan) > 1:
         return False
-    left_us = progress_of(job)[0].ended_us
+    left_us = micros(job.stops[FIRST].end_time)
     # Goods that are ready before the market's estimate let nobody wait.
     since_us = max(left_us, ready_us(job)) if is_estimated(job) else left_us
-    return not has_ordered_time(state.visits(job.job_id), since_us)
+    return ordered_until_us(state.visits[job.job_id]) <= since_us
 
 
 def _disturbed(state: MarketState, event: events_pb.Event) -> Iterator[str]:
@@ -78,6 +79,6 @@ def _row(state: MarketState, job_id: str, end_us: int) -> tuple[float, ...]:
     The duration is divided by the courier's pace, so that walkers do not make cars seem slow.
     """
     job = state.job(job_id)
-    (start, end), (first, last) = (point_of(place.position) for place in places_of(job.spec)), progress_of(job)
-    taken_us = ((last.arrived_us or end_us) - first.ended_us) / pace_of(state, job.courier_id, first.ended_us)
-    return *start, *end, first.ended_us, round(taken_us), profile_of(state, job.courier_id)
+    (start, end), left_us = points_of(job), micros(job.stops[FIRST].end_time)
+    taken_us = ((micros(job.stops[LAST].arrive_time) or end_us) - left_us) / pace_of(state, job.courier_id, left_us)
+    return *start, *end, left_us, round(taken_us), profile_of(state, job.courier_id)

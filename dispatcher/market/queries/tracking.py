@@ -102,7 +102,7 @@ class JobCouriers:
         views = [self._view(state, job, *place, as_planned=as_planned) for job, place in places]
         latitude, longitude = np.array([view.position.point for view in views]).T
         # A courier whose plan was lost goes nowhere.
-        ends = [state.visit(*view.stops[view.passed]).point if view.stops else view.position.point for view in views]
+        ends = [state.visit(view.stops[view.passed]).point if view.stops else view.position.point for view in views]
         to_latitude, to_longitude = np.array(ends).T
         travel = by_profile(state.travel, np.array([profile_of(state, job.courier_id) for job in jobs]))
         _, to_next_s = travel.legs(latitude, longitude, to_latitude, to_longitude, now_us / SECOND)
@@ -126,7 +126,7 @@ class JobCouriers:
         stops, passed, there_us = [key_of(stop) for stop in state.couriers[job.courier_id].plan], 0, 0
         if optional := plans.optional_stops(state, state.couriers[job.courier_id].plan):
             clock, trail = state.clocks[job.courier_id], self._trail(state.courier_index[job.courier_id])
-            route = [clock.position, *(state.visit(*stop).point for stop in stops[: optional + 1])]
+            route = [clock.position, *(state.visit(stop).point for stop in stops[: optional + 1])]
             passed = passed_stops(route, trail, clock.counted_until_us, here)
             if passed < optional:
                 there_us = _at_stop_since_us(route[passed + 1], trail, clock.counted_until_us)
@@ -142,7 +142,7 @@ class JobCouriers:
         number = state.courier_index[view.job.courier_id]
         rows, known = plans.rows_of(state, number), self._legs.get(number)
         if known is None or known[0] is not rows:
-            first, *later = (state.visit(*stop) for stop in view.stops)
+            first, *later = (state.visit(stop) for stop in view.stops)
             legs_us = driving_us(travel_of(state, view.job.courier_id), first.point, later, now_us)
             known = self._legs[number] = rows, legs_us
         pace = pace_of(state, view.job.courier_id, now_us)
@@ -189,7 +189,9 @@ def _metres_to(trail: Sightings, stop: Point) -> Floats:
 def _shown(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> ShownCourier:
     job_id, driver, ahead = view.job.job_id, state.couriers[view.job.courier_id], view.stops[view.passed :]
     start_us = leaves_us(state, driver, view.seen_us)
-    times = [now_us] * view.passed + served_us(state, ahead, legs_us, start_us, now_us, there_us=view.there_us)
+    times = [now_us] * view.passed + served_us(
+        state, list(map(state.visit, ahead)), legs_us, start_us, now_us, there_us=view.there_us
+    )
     own = {stop: at_us for stop, at_us in zip(view.stops, times, strict=True) if stop.job_id == job_id}
     waits = state.delays.stops.get(state.courier_index[driver.courier_id], ())
     spare_s = next((one.spare_s for one in waits if one.job_id == job_id), 0)
@@ -203,8 +205,8 @@ def _shown(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> 
         time = known_time((at_us + step_us // 2) // step_us * step_us, now_us)
         if time is None:
             continue
-        if stop.number in (FIRST, LAST):
-            (courier.expected_pickup_time if stop.number == FIRST else courier.expected_dropoff_time).CopyFrom(time)
+        if (rank := state.visit(stop).rank) in (FIRST, LAST):
+            (courier.expected_pickup_time if rank == FIRST else courier.expected_dropoff_time).CopyFrom(time)
         else:
             courier.expected_stop_times.append(time)
     # The planar travel model, used for research, has no geographic positions.

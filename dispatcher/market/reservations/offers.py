@@ -9,15 +9,14 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
-from dispatcher.market.job_model.schedule import Trip, driving_us
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, keys_of, plan_stop, ready_us, visits_of, wanted_us
+from dispatcher.market.job_model.schedule import Trip, driving_us, visits_of
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, keys_of, plan_stop, ready_us, wanted_us
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import ALTERNATIVES_KEPT, add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.shared.reservations import reserved_jobs, scheduling_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.state.rounds import job_row
 from dispatcher.market.state.set_aside import SetAside
 from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import pace_of, travel_of
@@ -115,7 +114,7 @@ def problem_of_reservation(
 
     The problem ignores destinations, queues of zones and ends of shifts. Callers compare the shift with the pickup.
     """
-    row = job_row(job, state.job_rules, state.zones)._replace(
+    row = state.job_row(job.job_id)._replace(
         waiting_since_us=now_us,
         ready_us=now_us,
         promise_us=NEVER,

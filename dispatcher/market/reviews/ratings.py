@@ -10,7 +10,7 @@ from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, known_end_us, micros, span, timestamp
 from dispatcher.languages.reasons import sentence
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import trip_begun_us, wanted_us
+from dispatcher.market.job_model.stops import FIRST, trip_begun_us, wanted_us
 from dispatcher.market.shared.job_checks import ended_job
 from dispatcher.market.shared.review_procedure import open_review
 from dispatcher.market.state.market import MarketState
@@ -119,8 +119,8 @@ def _exclusion(
 ) -> Exclusion | None:
     """Return why a rating does not count, or None. ``other_stars``: the stars that the other side has given."""
     policy = state.policy.ratings.exclusions
-    goods = job.spec.kind == types_pb.JOB_KIND_DELIVERY and job.HasField("arrive_time")
-    waited = trip_begun_us(job) - micros(job.arrive_time) if goods else 0
+    goods = job.kind == types_pb.JOB_KIND_DELIVERY and job.stops[FIRST].HasField("arrive_time")
+    waited = trip_begun_us(job) - micros(job.stops[FIRST].arrive_time) if goods else 0
     # A scheduled job begins when it joins the queue.
     began = max(wanted_us(job) - span(state.policy.matching.lead_time), micros(job.place_time))
     away = sum(max(min(end, micros(job.end_time)) - max(start, began), 0) for start, end in state.outages)

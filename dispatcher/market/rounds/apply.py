@@ -7,7 +7,7 @@ from itertools import takewhile
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST, key_of
+from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.rounds.offers import other_offers, with_plan
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.updates import (
@@ -118,10 +118,9 @@ def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_p
     plans.replace_plan(state, courier, offer.plan)
     plans.update_etas(state, courier, here, max(state.time_us, columns.position_us.item(number)))
     for stop in courier.plan:
-        job_id, stop_number = key_of(stop)
-        before, here = here, state.visit(job_id, stop_number).point
-        if stop_number == FIRST and job_id in accepted:
-            job = state.jobs[job_id]
+        before, here = here, state.visit(stop).point
+        if stop.purpose == PICKUP and stop.job_id in accepted:
+            job = state.jobs[stop.job_id]
             job.announced_pickup_time.CopyFrom(stop.expected_time)
             job.pickup_distance_metres = plans.route_metres(state, courier.courier_id, before, here)
     update_plan_columns(state, courier)

@@ -12,7 +12,7 @@ import numpy as np
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, span
-from dispatcher.market.job_model.loads import ONE_PARCEL, ONE_PERSON
+from dispatcher.market.job_model.orders import ONE_PARCEL, ONE_PERSON
 from dispatcher.market.shared.client_limits import FORGIVEN_CANCELLATIONS, unbacked_jobs
 from dispatcher.market.shared.job_checks import check_zones
 from dispatcher.market.state.market import MarketState

@@ -14,7 +14,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import cash_due
 from dispatcher.market.job_model.loads import largest_load
 from dispatcher.market.job_model.schedule import schedule
-from dispatcher.market.job_model.stops import FIRST, is_expected, keys_of, plan_stop, ready_us, stops_of
+from dispatcher.market.job_model.stops import FIRST, is_expected, keys_of, plan_stop
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.shared.queue_rules import leave_zone_queues
@@ -34,7 +34,6 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
 from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
 from matching.problem import MISSING
@@ -88,7 +87,7 @@ def pickup_query(state: MarketState, round_: Round, assignment: Assignment, edge
         return None
     start = couriers.latitude.item(courier), couriers.longitude.item(courier)
     profile = profile_of(state, state.columns.ids[round_.numbers.item(courier)])
-    return RouteQuery(start, state.visits(round_.job_ids[job])[FIRST].point, profile)
+    return RouteQuery(start, state.visits[round_.job_ids[job]][FIRST].point, profile)
 
 
 def fill_alternatives(
@@ -103,12 +102,13 @@ def fill_alternatives(
 
 def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
     """Fill in the parts that are the same for every courier: the jobs, their pay, and the time to answer."""
+    pay = offer.pay
     for job in jobs:
         _fill_offered(offer.jobs.add(), state, job)
-    offer.pay.minor_units = saturated(sum(job.pay.total.minor_units for job in jobs))
-    offer.pay.currency_code = jobs[0].pay.total.currency_code
-    offer.surge_minor_units = saturated(sum(surge_of(job.pay) for job in jobs))
-    offer.stops = sum(len(state.visits(job.job_id)) for job in jobs)
+        pay.minor_units = saturated(pay.minor_units + job.pay.total.minor_units)
+        offer.surge_minor_units = saturated(offer.surge_minor_units + surge_of(job.pay))
+        offer.stops += len(state.visits[job.job_id])
+    pay.currency_code = jobs[0].pay.total.currency_code
     offer.policy_version = state.policy.version
     offer.time_to_answer.CopyFrom(state.policy.offers.time_to_answer)
     set_time(offer.make_time, now_us)
@@ -123,8 +123,7 @@ def fill_reserved_pickup(offer: offer_pb.Offer, state: MarketState, number: int)
 
 
 def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.Job) -> None:
-    spec = job.spec
-    offered.job_id, offered.kind = job.job_id, spec.kind
+    offered.job_id, offered.kind = job.job_id, job.kind
     offered.price_decision_id, offered.surge_decision_id = job.price_decision_id, job.surge_decision_id
     offered.pay.CopyFrom(job.pay)
     offered.policy_version = job.policy_version
@@ -132,26 +131,25 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     offered.trip_duration.CopyFrom(job.trip_duration)
     if job.HasField("stop_duration"):
         offered.stop_duration.CopyFrom(job.stop_duration)
-    first, *later = stops_of(spec)
+    first, visits = job.stops[FIRST], state.visits[job.job_id]
     offered.pickup.CopyFrom(first.place)
-    *areas, offered.destination_area = (_area(state, stop.place.position) for stop in later)
+    *areas, offered.destination_area = [_area(state, *visit.point) for visit in visits[1:]]
     offered.stop_areas.extend(areas)
-    offered.load.CopyFrom(largest_load(spec))
+    offered.load.CopyFrom(largest_load(job))
     offered.cash.extend(cash_due(job))
-    waiting = state.rules_of(job).paid_waiting.get(spec.kind)
+    waiting = state.rules_of(job).paid_waiting.get(job.kind)
     if waiting is not None:
         offered.waiting.CopyFrom(waiting)
     if is_expected(job):
-        set_time(offered.expected_ready_time, ready_us(job))
+        set_time(offered.expected_ready_time, visits[FIRST].after_us)
     if first.HasField("after"):
         offered.pickup_after.CopyFrom(first.after)
     if job.HasField("promise_time"):
         offered.promise_time.CopyFrom(job.promise_time)
 
 
-def _area(state: MarketState, position: types_pb.Position) -> str:
+def _area(state: MarketState, latitude: float, longitude: float) -> str:
     """Return the area of a stop as the courier sees it before accepting: a named zone, or a large cell."""
-    latitude, longitude = position.latitude, position.longitude
     named = state.zones.area_name(latitude, longitude) if state.zones.zones else None
     if named is not None:
         return named
@@ -173,9 +171,9 @@ def _fill_plan(offer: offer_pb.Offer, round_: Round, assignment: Assignment, edg
 
 def _fill_direct_plan(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, at_us: int, arrival_s: float) -> None:
     """Add the stops of a single job, for a courier without others who reaches it ``arrival_s`` after ``at_us``."""
-    legs_us = courier_legs_us(state, job, offer.courier_id, at_us)
-    times = schedule(state.visits(job.job_id), legs_us, at_us + rounded_us(arrival_s * SECOND))
-    offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
+    visits, legs_us = state.visits[job.job_id], courier_legs_us(state, job, offer.courier_id, at_us)
+    times = schedule(visits, legs_us, at_us + rounded_us(arrival_s * SECOND))
+    offer.plan.extend([plan_stop(visit.key, one.begun_us) for visit, one in zip(visits, times, strict=True)])
 
 
 def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:

@@ -20,7 +20,6 @@ from dispatcher.market.job_model.stops import NEVER, StopKey, key_of, keys_of, p
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.state.rounds import job_row
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -105,7 +104,7 @@ class PlanProblem:
         accepted = [key_of(stop) for stop in courier.plan]
         of_new = [keys_of(state.jobs[job_id]) for job_id in new]
         numbers = np.array([state.courier_index[courier.courier_id]], np.int64)
-        rows = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in new}
+        rows = {job_id: state.job_row(job_id) for job_id in new}
         problem = problem_of(state, numbers, np.array([bool(accepted)]), moved, now_us, rows)
         stops = [*accepted, *(stop for stops in of_new for stop in stops)]
         return cls(problem, stops, len(accepted), tuple(map(len, of_new)), now_us)
@@ -156,10 +155,8 @@ def state_with(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) ->
     del courier.plan[:]
     courier.plan.extend(map(plan_stop, stops))
     courier.job_ids[:] = dict.fromkeys(stop.job_id for stop in courier.plan)
-    offered = [one.job_id for one in state.offers[courier.offer_id].jobs] if courier.offer_id else []
-    changed = copy(state)
-    changed.jobs = {job_id: state.jobs[job_id] for job_id in (*courier.job_ids, *offered)} | {job.job_id: job}
-    changed.itineraries, changed.couriers = {}, {courier.courier_id: courier}
+    changed = state.supposing(job)
+    changed.couriers = {courier.courier_id: courier}
     changed.columns = copy(state.columns)
     changed.columns.plans = {}
     return changed
@@ -204,8 +201,9 @@ def plan_of_offer(state: MarketState, offer: offer_pb.Offer, moved: PositionDelt
     """Return the plan that accepting an open offer would give now: in the offered order, or else in the best one."""
     courier, job_ids = state.couriers[offer.courier_id], [offered.job_id for offered in offer.jobs]
     problem = PlanProblem.of(state, courier, job_ids, moved, now_us)
-    offered_us = {key_of(stop): micros(stop.expected_time) for stop in offer.plan}
-    usual = np.array([problem.stops.index(stop) for stop in offered_us if stop in problem.stops], np.int64)
+    keys = {key[:2]: key for key in problem.stops}  # by id, because a converted offer can lack the purposes
+    offered_us = {keys.get((stop.job_id, stop.stop_id)): micros(stop.expected_time) for stop in offer.plan}
+    usual = np.array([problem.stops.index(stop) for stop in offered_us if stop], np.int64)
     grace_s = GRACE_S + (now_us - micros(offer.make_time)) / SECOND
     has_new_zones = state.zones_sequence > (offer.round_sequence or state.jobs[job_ids[0]].sequence)
     reserved_us = state.columns.reserved_us.item(state.courier_index[offer.courier_id])

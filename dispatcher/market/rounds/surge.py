@@ -16,8 +16,7 @@ from dispatcher.core.plugins import PluginError
 from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, span, timestamp
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.promises import last_chance_us
-from dispatcher.market.job_model.stops import FIRST, places_of
+from dispatcher.market.job_model.stops import FIRST
 from dispatcher.market.rounds.offers import spare_couriers
 from dispatcher.market.rounds.repositioning import AdviceProblem, checked_advice, towards_surge
 from dispatcher.market.shared.client_limits import unbacked_jobs
@@ -95,7 +94,7 @@ def _has_vehicle(state: MarketState, needs: _Needs) -> bool:
 
 def _is_too_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
     """Return whether a waiting job can no longer meet a hard window, or has waited longer than ``jobs.max_wait``."""
-    return now_us > min(last_chance_us(job, state.visits(job.job_id)), state.long_wait_us(job))
+    return now_us > min(state.patience[job.job_id].last_chance_us, state.long_wait_us(job))
 
 
 # --- Surge
@@ -166,7 +165,7 @@ def _occupied_by(state: MarketState, job_ids: set[str]) -> Ints:
 
 def _pickup_cell(job: job_pb.Job, policy: policy_pb.SurgePolicy) -> int:
     """Return the H3 cell in which a job is picked up."""
-    at = places_of(job.spec)[FIRST].position
+    at = job.stops[FIRST].place.position
     return cell_at(at.latitude, at.longitude, policy.resolution)
 
 

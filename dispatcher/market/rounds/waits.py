@@ -10,13 +10,12 @@ from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.languages import N_, Language
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import NEVER, key_of, stop_text
+from dispatcher.market.job_model.stops import NEVER, stop_text
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import problem_of, supply, with_overdue
 from dispatcher.market.shared.client_limits import yielding_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.state.rounds import job_row
 from dispatcher.market.state.set_aside import SetAside
 from dispatcher.market.travel.disclosure import coarse_couriers
 from dispatcher.market.travel.plans import left_us, overdue_stop
@@ -56,7 +55,7 @@ def explain_wait(
     stale = supply(state, now_us)[0].size - numbers.size
     removed = {EligibilityFilter.POSITION: stale} if stale else {}
     if numbers.size:
-        rows = {job_id: job_row(job, state.job_rules, state.zones)}
+        rows = {job_id: state.job_row(job_id)}
         problem = with_overdue(problem_of(state, numbers, sharing, moved, now_us, rows), state, numbers, now_us)
         if for_client:
             problem = replace(problem, couriers=coarse_couriers(state, problem.couriers))
@@ -82,7 +81,7 @@ def problem_of_pair(state: MarketState, job_id: str, courier_id: str, moved: Pos
     number = state.courier_index[courier_id]
     numbers, sharing = supply(state, now_us)
     alone = numbers == number
-    rows = {job_id: job_row(state.job(job_id), state.job_rules, state.zones)}
+    rows = {job_id: state.job_row(job_id)}
     problem = problem_of(state, numbers[alone], sharing[alone], moved, now_us, rows)
     return with_overdue(problem, state, numbers[alone], now_us)
 
@@ -136,7 +135,7 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
             continue
         if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
             continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
-        expected_us, where = left_us(state, stop), stop_text(key_of(stop).number)
+        expected_us, where = left_us(state, stop), stop_text(stop)
         sentence = _no_progress_sentence(stop.job_id, courier_id, where, now_us - expected_us)
         yield StuckJob(stop.job_id, expected_us, sentence)
 

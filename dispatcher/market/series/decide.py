@@ -9,9 +9,10 @@ from itertools import takewhile
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.ids import derived_id
-from dispatcher.core.messages import copied
+from dispatcher.core.messages import contained, copied
 from dispatcher.core.times import DAY_US, micros, timestamp
-from dispatcher.market.job_model.stops import FIRST, field_of, places_of, stops_of
+from dispatcher.market.job_model.orders import field_of, fill_order
+from dispatcher.market.job_model.stops import FIRST
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.series.agenda import Agenda
 from dispatcher.market.series.recurrence import FIELD
@@ -128,7 +129,7 @@ def _active_series(state: MarketState, series_id: str, client_id: str) -> series
 
 def _checked_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, too_early: str) -> Agenda:
     """Return the agenda of a series that a client has written. Raise InvalidField."""
-    first, field = stops_of(series.spec)[FIRST], field_of(FIRST, "after")
+    first, field = fill_order(job_pb.Job(), series.spec).stops[FIRST], field_of(FIRST, "after")
     if not first.HasField("after"):
         raise InvalidField(field, "is required: it is the first pickup of the series")
     if micros(first.after) < earliest_us:
@@ -161,7 +162,7 @@ def _date_to_skip(field: str, text: str, today: date) -> date:
 
 
 def _positions(spec: job_pb.JobSpec) -> list[types_pb.Position]:
-    return [place.position for place in places_of(spec)]
+    return list(contained(spec, types_pb.Position))
 
 
 def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:

@@ -10,11 +10,12 @@ from math import prod
 from typing import NoReturn
 
 from dateutil import rrule
+from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.errors import InvalidField
+from dispatcher.core.messages import contained, copied
 from dispatcher.core.time_zones import time_zone
-from dispatcher.core.times import SECOND, micros
-from dispatcher.market.job_model.stops import FIRST, stops_of, with_later_windows
+from dispatcher.core.times import SECOND, micros, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 
@@ -153,7 +154,7 @@ class Pickups:
     def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
         """``spec``: the first job, with ``pickup_after``. Raise InvalidField for an invalid recurrence."""
         self._zone = time_zone("recurrence.time_zone", recurrence.time_zone)
-        self._spec, self._first_us = spec, micros(stops_of(spec)[FIRST].after)
+        self._spec, self._first_us = spec, micros(spec.pickup_after)
         self._first = _local(self._first_us // SECOND * SECOND, self._zone)
         self._parts = parts = _parts_of(recurrence.rule, self._first)
         self._week_start = _DAYS.index(parts.get("WKST", "MO"))
@@ -178,7 +179,10 @@ class Pickups:
 
     def job_at(self, pickup_us: int) -> job_pb.JobSpec:
         """Return the job of a pickup. All its times move alike, so windows keep their length when the clocks change."""
-        return with_later_windows(self._spec, pickup_us - self._first_us)
+        spec = copied(self._spec)
+        for stamp in contained(spec, Timestamp):
+            set_time(stamp, micros(stamp) + pickup_us - self._first_us)
+        return spec
 
     def _periods(self, begin: date) -> Iterator[list[datetime]]:
         """Yield the local times of each day, week, month or year of the rule, without those before ``begin``."""

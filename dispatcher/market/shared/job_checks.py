@@ -8,22 +8,24 @@ from contextlib import contextmanager
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotInMemory, NotYours, WrongState
-from dispatcher.core.formatting import moment_text, plural, time_text
+from dispatcher.core.formatting import moment_text, time_text
+from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import check_cash
+from dispatcher.market.job_model.cash import check_cash, takes_cash
 from dispatcher.market.job_model.loads import check_loads
+from dispatcher.market.job_model.orders import field_of
 from dispatcher.market.job_model.parameters import DROPOFF_HORIZON_US
-from dispatcher.market.job_model.schedule import driving_us, schedule
+from dispatcher.market.job_model.schedule import driving_us, ranked, schedule, visits_of
 from dispatcher.market.job_model.stops import (
     FIRST,
     NEVER,
-    field_of,
+    RETURN,
+    SECOND_ATTEMPT,
     point_of,
-    stop_numbers,
-    stops_of,
+    route_of,
+    stop_text,
     stops_passed,
-    visits_of,
     wanted_us,
 )
 from dispatcher.market.state.market import MarketState
@@ -38,8 +40,8 @@ PAST_PICKUP_US = 60 * SECOND
 
 # Size limit for a job's contacts, instructions and items: several events hold them, and lists have up to 500 jobs.
 MAX_CONTENT_BYTES = 10_000
-
-
+# Limits of the stops on a route, and of all that a job has had. The ids of added stops thus stay below the pickup's.
+LONGEST_ROUTE, MOST_EVER = 18, 64
 # --- Who may act on a job
 
 
@@ -88,12 +90,19 @@ def ended_job(state: MarketState, job_id: str, past: commands.PastJob | None) ->
     return past.job
 
 
-def check_stop_number(job: job_pb.Job, number: int, field: str) -> None:
-    """Raise InvalidField if the job has no stop with this number between pickup and drop-off."""
-    count = len(job.spec.stops)
-    if number > count:
-        text = f"must be at most {count}: job {job.job_id!r} has {plural(count, 'stop')} between pickup and drop-off"
-        raise InvalidField(field, text, "NO_SUCH_STOP")
+def check_open(job: job_pb.Job, stop: job_pb.JobStop, reason: str = "STOP_REPORTED") -> None:
+    """Raise WrongState with this reason unless a stop is still to make."""
+    if stop.state != job_pb.STOP_STATE_OPEN:
+        advice = ". To serve it after all, report TRY_AGAIN first" if stop.state == job_pb.STOP_STATE_FAILED else ""
+        text = f"{stop_text(stop)} is already marked as {value_name(job_pb.StopState, stop.state)}{advice}"
+        raise WrongState(reason, text, job_id=job.job_id)
+
+
+def check_room_for_stops(job: job_pb.Job) -> None:
+    """Raise WrongState if people have added more stops to a job than it can hold. The market can still add its own."""
+    if len(route_of(job)) > LONGEST_ROUTE or len(job.stops) > MOST_EVER:
+        text = f"a job can have {LONGEST_ROUTE} stops, and {MOST_EVER} with the removed ones: end it, and place another"
+        raise WrongState("TOO_MANY_STOPS", text, job_id=job.job_id)
 
 
 def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
@@ -132,20 +141,21 @@ def check_job(
     """
     if state.zones.zones:
         present = set() if before is None else {(end, *point_of(at)) for _, end, at in _uses(before)}
-        for number, end, at in _uses(job):
+        for rank, end, at in _uses(job):
             if (end, *point_of(at)) not in present:
-                check_zones(state.zones, at, end, field_of(number, "place.position"))
+                check_zones(state.zones, at, end, field_of(rank, "place.position"))
     if state.roads.profiles and not is_quoted:
         check_streets(state, job, set() if before is None else {point_of(at) for _, _, at in _uses(before)})
     if state.pauses:
         _check_intake(state, job, before, now_us)
     _check_windows(state, job, before, now_us, is_quoted=is_quoted)
-    _check_content(job.spec)
+    _check_content(job)
     check_loads(job)
-    check_cash(state.policy if before is None else state.policy_of(before), job)
+    if takes_cash(job):
+        check_cash(state.policy if before is None else state.policy_of(before), job)
     if not by_operator:
         state.account(job.client_id).check_unrestricted()
-    if before is None and job.spec.kind not in state.job_rules.rates:
+    if before is None and job.kind not in state.job_rules.rates:
         raise InvalidField("spec.kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
 
 
@@ -158,17 +168,26 @@ def checked_again(**about: str) -> Iterator[None]:
         raise WrongState(error.reason, f"the quote no longer holds, because {error.message}", **about) from error
 
 
+@contextmanager
+def about_field(field: str) -> Iterator[None]:
+    """Name one field of a request in every error about a field of a job."""
+    try:
+        yield
+    except InvalidField as error:
+        raise InvalidField(field, error.description, error.reason) from error
+
+
 def _uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Position]]:
-    """Yield the number of each stop with what happens there, "pickup" or "dropoff" or both, and its position.
+    """Yield the rank of each stop with what happens there, "pickup" or "dropoff" or both, and its position.
 
     A stop that names no load counts as a drop-off, because something can leave the vehicle there.
     """
-    for number, stop in zip(stop_numbers(job.spec), stops_of(job.spec), strict=True):
-        loads = number == FIRST or stop.loaded.ListFields()
+    for rank, stop in ranked(job):
+        loads = rank == FIRST or stop.loaded.ListFields()
         if loads:
-            yield number, "pickup", stop.place.position
+            yield rank, "pickup", stop.place.position
         if not loads or stop.unloaded.ListFields():
-            yield number, "dropoff", stop.place.position
+            yield rank, "dropoff", stop.place.position
 
 
 def check_at_most(state: MarketState, field: str, at_us: int, latest_us: int, reason: str) -> None:
@@ -209,11 +228,13 @@ def _paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter
     visits, passed = visits_of(job, state.job_rules.usual_service_us), stops_passed(job)
     travel, pace = travel_of(state, job.courier_id), pace_of(state, job.courier_id, now_us)
     legs_us = driving_us(travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us, pace)
-    times = dict(zip(stop_numbers(job.spec)[passed:], schedule(visits[passed:], legs_us, now_us), strict=True))
+    times = dict(
+        zip((visit.rank for visit in visits[passed:]), schedule(visits[passed:], legs_us, now_us), strict=True)
+    )
     pauses = (
-        find_pause(state, at, max(times[number].reached_us, visits[number].after_us))
-        for number, end, at in _uses(job)
-        if end == "pickup" and number in times
+        find_pause(state, at, max(times[rank].reached_us, visits[rank].after_us))
+        for rank, end, at in _uses(job)
+        if end == "pickup" and rank in times
     )
     return Counter(pause.zone for pause in pauses if pause is not None)
 
@@ -226,38 +247,38 @@ def _check_windows(
     The latest time of a stop must be after the earliest times of this stop and of all stops before it. Times from
     ``before`` may have passed, unless the job now begins at another time.
     """
-    rules, start_us = state.job_rules, wanted_us(job)
+    start_us = wanted_us(job)
     earliest_us, earliest, known = start_us, FIRST, {0, NEVER}
     if before is not None and start_us == wanted_us(before):
-        visits = visits_of(before, rules.usual_service_us)[stops_passed(before) :]
-        known.update(at_us for visit in visits for at_us in (visit.after_us, visit.before_us))
+        ahead = route_of(before)[stops_passed(before) :]
+        known.update(micros(at) for stop in ahead for at in (stop.after, stop.before))
     elif start_us:
         if start_us < now_us - PAST_PICKUP_US and not is_quoted:
             raise InvalidField(field_of(FIRST, "after"), "must not be in the past", "PAST_SCHEDULE")
-        check_at_most(state, field_of(FIRST, "after"), start_us, now_us + rules.schedule_horizon_us, "BEYOND_HORIZON")
+        check_at_most(
+            state, field_of(FIRST, "after"), start_us, now_us + state.job_rules.schedule_horizon_us, "BEYOND_HORIZON"
+        )
     horizon_us = max(start_us, now_us) + DROPOFF_HORIZON_US
-    visits, passed = visits_of(job, rules.usual_service_us), 0 if before is None else stops_passed(before)
-    for number in stop_numbers(job.spec)[passed:]:
-        after_us, before_us = visits[number].after_us, visits[number].before_us
+    for rank, stop in list(ranked(job))[0 if before is None else stops_passed(before) :]:
+        after_us, before_us = micros(stop.after), micros(stop.before) or NEVER
         for name, at_us in (("after", after_us), ("before", before_us)):
             if at_us not in known:
-                check_at_most(state, field_of(number, name), at_us, horizon_us, "BEYOND_HORIZON")
+                check_at_most(state, field_of(rank, name), at_us, horizon_us, "BEYOND_HORIZON")
         if after_us > earliest_us:
-            earliest_us, earliest = after_us, number
-        if before is None and visits[number].is_hard and before_us == NEVER:
-            raise InvalidField(field_of(number, "before"), "is required for a hard window: set the latest time")
+            earliest_us, earliest = after_us, rank
+        if before is None and stop.hard_window and before_us == NEVER:
+            raise InvalidField(field_of(rank, "before"), "is required for a hard window: set the latest time")
         if before_us <= now_us and before_us not in known:
-            raise InvalidField(field_of(number, "before"), "must not be in the past", "PAST_PROMISE")
+            raise InvalidField(field_of(rank, "before"), "must not be in the past", "PAST_PROMISE")
         if now_us < before_us <= earliest_us:
             text = f"must be after {field_of(earliest, 'after').removeprefix('spec.')}"
-            raise InvalidField(field_of(number, "before"), text, "PAST_PROMISE")
+            raise InvalidField(field_of(rank, "before"), text, "PAST_PROMISE")
 
 
-def _check_content(spec: job_pb.JobSpec) -> None:
+def _check_content(job: job_pb.Job) -> None:
     """Raise InvalidField if the texts of a job are too long together."""
-    size = spec.content.ByteSize() if spec.HasField("content") else 0
-    if spec.stops:
-        size += sum(stop.details.ByteSize() for stop in spec.stops)
+    details = [stop.details for stop in route_of(job) if stop.purpose not in (SECOND_ATTEMPT, RETURN)]
+    size = sum([part.ByteSize() for part in details + job.items[:]])
     if size > MAX_CONTENT_BYTES:
         text = f"has {size:,} bytes, and at most {MAX_CONTENT_BYTES:,} are possible: shorten the texts or the list"
         raise InvalidField("spec.content", text, "CONTENT_TOO_LONG")

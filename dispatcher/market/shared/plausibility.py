@@ -14,7 +14,8 @@ from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import amount
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import Plausibility
-from dispatcher.market.job_model.stops import FIRST, reported_stop
+from dispatcher.market.job_model.schedule import Visit
+from dispatcher.market.job_model.stops import FIRST, LAST
 from dispatcher.market.shared.review_procedure import fits_statement, holds_money, open_review, parties
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -45,7 +46,7 @@ _STEP_TEXTS = complete(
     },
     numbers_of(courier_pb.ProgressStep),
     "words for reported steps",
-    without={FAILED},
+    without={FAILED, *lifecycle.FOLLOW_UP_STEPS},
 )
 _FACT_TEXTS = complete(
     {
@@ -80,26 +81,31 @@ _FACT_TEXTS = complete(
 
 
 def facts(
-    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, seen: commands.SeenAt | None, at_us: int
+    state: MarketState,
+    job: job_pb.Job,
+    step: courier_pb.ProgressStep,
+    visit: Visit,
+    seen: commands.SeenAt | None,
+    at_us: int,
 ) -> list[pb.ImplausibleFact]:
-    """Return a fact for each plausibility bound that a report exceeds.
+    """Return a fact for each plausibility bound that a report about a stop exceeds.
 
     ``job``: the job before the report. ``at_us``: when the step happened; ``seen``, the newest position, may be later.
     """
-    bounds, step, number = state.job_rules.plausibility, progress.step, progress.stop
-    if bounds is None or step == FAILED:
+    bounds = state.job_rules.plausibility
+    if bounds is None or step not in _STEP_TEXTS:
         return []
     job_id, courier = job.job_id, state.courier_index[job.courier_id]
-    stop = state.visit(job_id, reported_stop(step, number)).point
+    stop = visit.point
     found = []
     logged_us = state.columns.position_us.item(courier)
     if logged_us and (seen is None or logged_us > seen.time_us):
         found += _exceeded(STOP_DISTANCE, bounds, state.columns.last_point(courier), stop, abs(at_us - logged_us))
     elif seen is not None:
         found += _exceeded(STOP_DISTANCE, bounds, (seen.latitude, seen.longitude), stop, abs(at_us - seen.time_us))
-    if step == COMPLETED and not number and job.state == lifecycle.PICKED_UP:
-        pickup = state.visit(job_id, FIRST).point
-        found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.pickup_time), 0))
+    if step == COMPLETED and visit.rank == LAST and job.state == lifecycle.PICKED_UP:
+        pickup = state.visits[job_id][FIRST].point
+        found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.stops[FIRST].end_time), 0))
     return found
 
 
@@ -132,8 +138,13 @@ def flag_progress(
     text is not full.
     """
     progress = request.progress
+    is_inner = any(visit.key.stop_id == progress.stop for visit in state.visits.get(progress.job_id, ())[1:LAST])
     flag = pb.ProgressFlag(
-        courier_id=request.courier_id, job_id=progress.job_id, step=progress.step, stop=progress.stop, facts=found
+        courier_id=request.courier_id,
+        job_id=progress.job_id,
+        step=progress.step,
+        stop=progress.stop if is_inner else 0,
+        facts=found,
     )
     body, flag_review = draft_flag(state, flag, drafts)
     if _is_interrupted(flag):

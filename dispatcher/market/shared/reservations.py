@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dispatcher.core.times import set_time, span
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST, places_of, wanted_us
+from dispatcher.market.job_model.stops import FIRST, wanted_us
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.policy.defaults import default_scheduling
@@ -117,4 +117,4 @@ def _update_columns(state: MarketState, courier_id: str) -> None:
     if first is None:
         state.columns.set_reserved(number, None, 0)
     else:
-        state.columns.set_reserved(number, places_of(first.spec)[FIRST].position, wanted_us(first))
+        state.columns.set_reserved(number, first.stops[FIRST].place.position, wanted_us(first))

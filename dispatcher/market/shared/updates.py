@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, occurred_time, occurred_us, span
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST
+from dispatcher.market.job_model.stops import FIRST, close_stops
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.changes import drop_change
 from dispatcher.market.state.couriers import PHASE_OF
@@ -13,7 +13,7 @@ from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.demand import place_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import degree_cell
-from dispatcher.market.state.rounds import UNASSIGNED_US, Exclusion, job_row, next_exclusion
+from dispatcher.market.state.rounds import UNASSIGNED_US, Exclusion, next_exclusion
 from dispatcher.market.travel import etas, plans
 from dispatcher.market.travel.estimates import await_arrival, learn_arrival
 from dispatcher.money.floors import pay_period
@@ -41,6 +41,7 @@ def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Jo
     job = copied(record)
     job.sequence = event.sequence
     state.jobs[job.job_id] = job
+    state.read_stops(job)
     state.client_jobs.note(job.job_id)
     return job
 
@@ -55,7 +56,7 @@ def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
 
 def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
-    pickup = state.visit(job.job_id, FIRST).point
+    pickup = state.visits[job.job_id][FIRST].point
     if not job.HasField("queue_time"):
         state.demand.add(state.time_us, state.time_zone, place_of(state.zones, pickup))
     await_arrival(state, job)
@@ -70,9 +71,10 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
     reservations.drop(state, job)
     if job.courier_id:
         job.courier_id = job.offer_id = ""
-        for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
+        job.stops[FIRST].ClearField("arrive_time")
+        for passed in ("assign_time", "announced_pickup_time"):
             job.ClearField(passed)
-    state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
+    state.queue[job.job_id] = state.job_row(job.job_id)
     state.push_wait_limit(job)
 
 
@@ -88,8 +90,9 @@ def end_job(
     """End a job and return it. ``body``: the event's body, if a courier may have reported the step late."""
     job = job_to_change(state, job_id, event)
     job.state = end
+    close_stops(job)
     if end == lifecycle.CANCELLED and job.HasField("queue_time"):
-        place = place_of(state.zones, state.visit(job_id, FIRST).point)
+        place = place_of(state.zones, state.visits[job_id][FIRST].point)
         state.demand.cancel(micros(job.queue_time), state.time_zone, place, state.time_us)
     reservations.drop(state, job)
     if job.series_id and end == job_pb.JOB_STATE_CANCELLED:
@@ -104,7 +107,8 @@ def end_job(
     learn_arrival(state, job)
     state.queue.pop(job_id, None)
     state.exclusions.pop(job_id, None)
-    state.itineraries.pop(job_id, None)
+    state.visits.pop(job_id, None)
+    state.patience.pop(job_id, None)
     state.evidence.pop(job_id, None)
     state.ended.append((state.time_us, job_id))
     return job
@@ -121,7 +125,7 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
         after = courier.state = _working_state(state, courier)
         if at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before):
             state.clocks[courier_id].advance(before, state.time_us if at_us is None else at_us)
-    if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
+    if courier_id in state.silent and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
         end_silence(state, courier)
     state.columns.refresh(state.courier_index[courier_id], courier)
 
@@ -152,7 +156,7 @@ def _count_distance(state: MarketState, courier: courier_pb.Courier, position: P
     clock = state.clocks[courier.courier_id]
     if at_us < clock.position_us:
         return
-    if courier.job_ids:
+    if courier.job_ids and position != clock.position:
         clock.add_distance(plans.route_metres(state, courier.courier_id, clock.position, position))
     clock.position, clock.position_us = position, at_us
 
@@ -171,7 +175,9 @@ def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: in
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
     _count_distance(state, courier, position, at_us)
-    plans.drop_done_stops(state, courier)
+    plans.drop_stops(
+        courier, job.job_id, [stop.stop_id for stop in job.stops[:] if stop.state == job_pb.STOP_STATE_OPEN]
+    )
     plans.update_etas(state, courier, position, leaves_us)
     update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
@@ -180,7 +186,8 @@ def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: in
 def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None:
     """Update the columns that depend on a courier's plan."""
     number = state.courier_index[courier.courier_id]
-    etas.count_waits(state, courier, number)
+    if state.job_rules.shares_en_route or state.delays.stops:
+        etas.count_waits(state, courier, number)
     if not courier.plan:
         state.columns.set_plan(number, None, 0)
         return
@@ -198,8 +205,8 @@ def remove_from_courier(
     else:
         _count_distance(state, courier, at, at_us)
     courier.job_ids.remove(job_id)
-    plans.drop_done_stops(state, courier)
-    if at is not None:
+    plans.drop_stops(courier, job_id)
+    if at is not None and courier.job_ids:
         plans.update_etas(state, courier, at, at_us)
     if not courier.job_ids:
         courier.free_time.CopyFrom(occurred_time(body, event.time))

@@ -10,9 +10,9 @@ WITHDRAWN = job_pb.JOB_CHANGE_STATE_WITHDRAWN
 
 
 def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState, reason: str = "") -> None:
-    """Set a final state, in place. Drop the spec, stops and plan, but keep the terms before and after."""
+    """Set a final state, in place. Drop the stops and plan, but keep the terms before and after."""
     change.state, change.reason = state, reason
-    for name in ("spec", "stops", "plan"):
+    for name in ("stops", "plan"):
         change.ClearField(name)
 
 

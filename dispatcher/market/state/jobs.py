@@ -1,4 +1,4 @@
-"""What a market keeps for its jobs: their stops as plain numbers, and the delays that it has learned."""
+"""What a market keeps for its jobs: how long they can wait, and the delays that it has learned."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from typing import NamedTuple
 
 from dispatcher.core.medians import NestedMedians
 from dispatcher.core.times import SECOND
-from dispatcher.market.job_model.stops import Visit
+from dispatcher.market.job_model.stops import DROPOFF, PICKUP
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
 
-class Itinerary(NamedTuple):
-    """The visits of a job in order. They are valid only for this ``job`` object, which a change of stops replaces."""
+class Patience(NamedTuple):
+    """Until when a job's windows let it wait for its pickup, and when its hard windows are lost, in market time."""
 
-    job: job_pb.Job
-    visits: list[Visit]
+    until_us: int
+    last_chance_us: int
 
 
 # --- Learned times by place
@@ -68,22 +68,22 @@ class OpenStop(NamedTuple):
     """A stop that an accepted job waits for. ``spare_s``: by how much later jobs could delay the job at acceptance."""
 
     job_id: str
-    kind: job_pb.StopKind
+    kind: job_pb.StopPurpose
     spare_s: int
 
 
-def open_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
+def awaited_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
     """Return the pickups and drop-offs of a plan. ``spare_s``: by job; jobs that are missing do not count."""
     return [
-        OpenStop(stop.job_id, stop.kind, spare_s[stop.job_id])
+        OpenStop(stop.job_id, stop.purpose, spare_s[stop.job_id])
         for stop in plan
-        if stop.job_id in spare_s and stop.kind != job_pb.STOP_KIND_BETWEEN
+        if stop.job_id in spare_s and stop.purpose in (PICKUP, DROPOFF)
     ]
 
 
 @dataclass(slots=True)
 class StopDelays:
-    """Learned delays. The last three lists are indexed by StopKind.
+    """Learned delays. The last three lists are indexed by StopPurpose.
 
     ``legs``: the number of legs, and the sums of x, y, x² and xy, where x is the duration by the travel model and y the
     actual one, in seconds. ``added_s``: by how much later jobs delayed stops. ``stops``: the stops that accepted jobs
@@ -138,11 +138,11 @@ class StopDelays:
         if stops:
             self.stops[number] = stops
 
-    def add_delay(self, kind: job_pb.StopKind, seconds: float) -> None:
+    def add_delay(self, kind: job_pb.StopPurpose, seconds: float) -> None:
         """Count that a new job delays a stop of an earlier one. Negative if the stop comes earlier."""
         self.added_s[kind] += min(max(seconds, -LONGEST_DELAY_S), LONGEST_DELAY_S)
 
-    def expected_wait_s(self, kind: job_pb.StopKind, wait_s: float, spare_s: int) -> float:
+    def expected_wait_s(self, kind: job_pb.StopPurpose, wait_s: float, spare_s: int) -> float:
         """Return how long a job waits for a stop that would be ``wait_s`` away without later jobs.
 
         Later jobs add at most ``spare_s``, because rounds keep the promise.

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import ChainMap, OrderedDict, deque
 from collections.abc import Collection
+from copy import copy
 from dataclasses import dataclass, field, replace
 from datetime import UTC
 from typing import NamedTuple
@@ -18,7 +19,8 @@ from dispatcher.core.times import micros, span
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import JobRules, job_rules_of
 from dispatcher.market.job_model.promises import last_chance_us, patient_until_us
-from dispatcher.market.job_model.stops import NEVER, Visit, expected_visits, ready_us, wanted_us
+from dispatcher.market.job_model.schedule import Visit, visits_of
+from dispatcher.market.job_model.stops import NEVER, StopKey, ready_us, wanted_us
 from dispatcher.market.state.arrivals import Arrivals
 from dispatcher.market.state.changes import ASKED
 from dispatcher.market.state.clients import ClientJobs
@@ -26,9 +28,9 @@ from dispatcher.market.state.couriers import Clock, CourierColumns, next_notice_
 from dispatcher.market.state.deadlines import Due, DueEntries, DueEntry
 from dispatcher.market.state.demand import DemandHistory
 from dispatcher.market.state.devices import Access
-from dispatcher.market.state.jobs import Itinerary, StopDelays, new_learned_times
+from dispatcher.market.state.jobs import Patience, StopDelays, new_learned_times
 from dispatcher.market.state.positions import Phones, PositionDelta
-from dispatcher.market.state.rounds import Exclusion, QueuedJob
+from dispatcher.market.state.rounds import Exclusion, QueuedJob, job_row
 from dispatcher.market.state.series import SeriesBook, place_us
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.state.travel_models import USUAL_LINE, travel_model
@@ -116,8 +118,9 @@ class MarketState:
     own_limits: dict[str, policy_pb.ClientLimits] = field(default_factory=dict)
     # client id -> all versions of the client's own tariff, the oldest first
     client_tariffs: dict[str, list[transparency_pb.ClientTariff]] = field(default_factory=dict)
-    # A cache for jobs that have not ended
-    itineraries: dict[str, Itinerary] = field(default_factory=dict)
+    # For jobs that have not ended: their stops as plain numbers, as they are expected. ``read_stops`` writes both.
+    visits: dict[str, list[Visit]] = field(default_factory=dict)
+    patience: dict[str, Patience] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
     series: SeriesBook = field(default_factory=SeriesBook)
     # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
@@ -228,7 +231,8 @@ class MarketState:
         self.surge_tick_us = span(policy.surge.tick) if policy.HasField("surge") else None
         self.least_wait_us = 2 * self.batch_window_us
         self.forget_us = 0
-        self.itineraries = {}
+        for job_id in self.visits:
+            self.read_stops(self.jobs[job_id])
 
     def policy_of(self, job: job_pb.Job) -> policy_pb.Policy:
         """Return the policy by which a job was priced. Its terms of payment hold until the job ends."""
@@ -236,7 +240,7 @@ class MarketState:
 
     def rules_of(self, job: job_pb.Job) -> JobRules:
         """Return the rules of the policy by which a job was priced, with the rates of its client's own tariff."""
-        policy, kind = self.policy_of(job), job.spec.kind
+        policy, kind = self.policy_of(job), job.kind
         rules = self.job_rules if policy is self.policy else job_rules_of(policy)
         if job.tariff_version and kind in rules.rates and (fare := self.fare_tariff(job)) is not None:
             return replace(rules, rates={kind: (rates_of(fare, policy.currency_code), rules.rates[kind][1])})
@@ -250,7 +254,7 @@ class MarketState:
     def fare_tariff(self, job: job_pb.Job) -> policy_pb.Tariff | None:
         """Return the tariff by which the client pays for a job, or None if the policy has none for its kind."""
         own = (one for one in self.client_tariffs.get(job.client_id, ()) if one.version == job.tariff_version)
-        return tariff_for(job.spec.kind, next(own, self.policy_of(job)).fares)
+        return tariff_for(job.kind, next(own, self.policy_of(job)).fares)
 
     def policies_since(self, version: int) -> list[policy_pb.Policy]:
         """Return the policy with this version and all later ones, the present one last.
@@ -261,28 +265,37 @@ class MarketState:
 
     def job(self, job_id: str) -> job_pb.Job:
         """Return a job. Raise NotFound."""
-        found = self.jobs.get(job_id)
-        if found is None:
+        if job_id not in self.jobs:
             raise NotFound("job", job_id)
-        return found
+        return self.jobs[job_id]
 
-    def visits(self, job_id: str) -> list[Visit]:
-        """Return the stops of a job that has not ended, as they are expected."""
-        job, known = self.jobs[job_id], self.itineraries.get(job_id)
-        if known is None or known.job is not job:
-            known = self.itineraries[job_id] = Itinerary(job, expected_visits(job, self.job_rules.usual_service_us))
-        return known.visits
+    def read_stops(self, job: job_pb.Job) -> None:
+        """Convert the stops of a job for the rules. Call it when its route or its ready time has changed."""
+        visits = self.visits[job.job_id] = visits_of(job, self.job_rules.usual_service_us, expected=True)
+        self.patience[job.job_id] = Patience(patient_until_us(job, self.job_rules, visits), last_chance_us(job, visits))
 
-    def visit(self, job_id: str, number: int) -> Visit:
-        """Return one stop of a job that has not ended."""
-        return self.visits(job_id)[number]
+    def supposing(self, job: job_pb.Job) -> MarketState:
+        """Return a view of the state with another record of a job, for a rule that tries out a change."""
+        changed = copy(self)
+        for name in ("jobs", "visits", "patience"):
+            setattr(changed, name, ChainMap({}, getattr(self, name)))
+        changed.jobs[job.job_id] = job
+        changed.read_stops(job)
+        return changed
+
+    def visit(self, stop: StopKey | job_pb.PlanStop) -> Visit:
+        """Return the visit of a stop in a plan. Raise KeyError if no route has that stop."""
+        stop_id = stop.stop_id
+        for visit in self.visits[stop.job_id]:
+            if visit.key.stop_id == stop_id:
+                return visit
+        raise KeyError(stop_id)
 
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""
-        found = self.couriers.get(courier_id)
-        if found is None:
+        if courier_id not in self.couriers:
             raise NotFound("courier", courier_id)
-        return found
+        return self.couriers[courier_id]
 
     def last_position(self, courier_id: str, seen: SeenAt | None) -> types_pb.Position:
         """Return where a courier is: by the phone (``seen``) if that is known, otherwise by the log."""
@@ -414,12 +427,16 @@ class MarketState:
         """Return when a scheduled job joins the queue, market time in microseconds."""
         return min(wanted_us(job), ready_us(job)) - self.job_rules.lead_time_us
 
+    def job_row(self, job_id: str) -> QueuedJob:
+        """Return the row with which a job takes part in a round."""
+        return job_row(self.jobs[job_id], self.visits[job_id], self.job_rules, self.zones)
+
     def long_wait_us(self, job: job_pb.Job) -> int:
         """Return when a queued job has waited too long, in market time, counted from its last entry into the queue.
 
         That is never before a matching round could serve it, nor while its client's windows allow it to wait.
         """
-        queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules, self.visits(job.job_id))
+        queued_us, patient_us = micros(job.queue_time), self.patience[job.job_id].until_us
         return max(queued_us + self.max_wait_us, max(queued_us, patient_us) + self.least_wait_us)
 
     def wait_limit(self, job: job_pb.Job) -> int:
@@ -427,8 +444,8 @@ class MarketState:
 
         A job expires once nobody can meet its hard windows. A ride also expires when it has waited too long.
         """
-        last_us = max(micros(job.queue_time), last_chance_us(job, self.visits(job.job_id))) + self.least_wait_us
-        return min(last_us, self.long_wait_us(job) if job.spec.kind == types_pb.JOB_KIND_RIDE else NEVER)
+        last_us = max(micros(job.queue_time), self.patience[job.job_id].last_chance_us) + self.least_wait_us
+        return min(last_us, self.long_wait_us(job) if job.kind == types_pb.JOB_KIND_RIDE else NEVER)
 
     def push_wait_limit(self, job: job_pb.Job) -> None:
         """Add the deadline at which a queued job expires, if it has one."""

@@ -12,7 +12,8 @@ from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND, mi
 from dispatcher.market.job_model.loads import Amounts, largest_load, load_changes
 from dispatcher.market.job_model.parameters import JobRules
 from dispatcher.market.job_model.promises import limits_us, promise_us, ride_limit_us
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, Visit, expected_visits, has_service, stop_numbers
+from dispatcher.market.job_model.schedule import Visit
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER
 from geo.units import Floats
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
@@ -89,19 +90,14 @@ class QueuedJob(NamedTuple):
     stops: tuple[QueuedStop, ...] = ()
 
 
-def job_row(job: job_pb.Job, rules: JobRules, zones: ZoneSet) -> QueuedJob:
+def job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zones: ZoneSet) -> QueuedJob:
     """Return the row of a job."""
-    row = _row(job, rules)
+    row = row_without_zones(job, visits, rules)
     if not zones.zones:
         return row
     start, end = row[:2], row[2:4]
     row = row._replace(barred_vehicles=zones.barred(*start) | zones.barred(*end), queue_zone=zones.queue_index(*start))
     return _with_barred_stops(row, zones)
-
-
-def job_rows(jobs: Sequence[job_pb.Job], rules: JobRules, zones: ZoneSet) -> list[QueuedJob]:
-    """Return the rows of many jobs. Faster than ``job_row`` for each, because it looks up all zones together."""
-    return update_zone_columns([_row(job, rules) for job in jobs], zones)
 
 
 def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
@@ -129,13 +125,12 @@ def _zone_columns(places: Floats, zones: ZoneSet) -> tuple[list[int], list[int]]
     return barred.tolist(), zones.queue_of(*places[:2]).tolist()
 
 
-def _row(job: job_pb.Job, rules: JobRules) -> QueuedJob:
+def row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules) -> QueuedJob:
     """Return the row of a job in a market without zones."""
-    spec, visits = job.spec, expected_visits(job, rules.usual_service_us)
-    first, last, load = visits[FIRST], visits[LAST], largest_load(spec)
-    latest_pickup_us, pickup_due_us = limits_us(job, rules, FIRST, first)
-    has_stays = has_service(visits) or first.learned_us or last.learned_us
-    is_plain = not (spec.stops or last.after_us or last.is_hard or pickup_due_us != NEVER or has_stays)
+    first, last, load = visits[FIRST], visits[LAST], largest_load(job)
+    latest_pickup_us, pickup_due_us = limits_us(job, rules, first)
+    has_stays = (first.service_us, last.service_us) != (None, None) or first.learned_us or last.learned_us
+    is_plain = not (visits[2:] or last.after_us or last.is_hard or pickup_due_us != NEVER or has_stays)
     return QueuedJob(
         *first.point,
         *last.point,
@@ -144,21 +139,21 @@ def _row(job: job_pb.Job, rules: JobRules) -> QueuedJob:
         promise_us=promise_us(job),
         latest_pickup_us=latest_pickup_us,
         ride_limit_us=ride_limit_us(job, rules),
-        vehicles=vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
+        vehicles=vehicle_mask(job.vehicle_types) if job.vehicle_types else ANY_VEHICLE,
         persons=load.persons,
         parcels=load.parcels,
         weight_g=load.weight_grams,
         barred_vehicles=0,
         queue_zone=-1,
-        skills=frozenset(spec.skills) if spec.skills else _NO_SKILLS,
+        skills=frozenset(job.skills) if job.skills else _NO_SKILLS,
         stops=() if is_plain else _stops(job, rules, visits),
     )
 
 
 def _stops(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> tuple[QueuedStop, ...]:
     return tuple(
-        QueuedStop(*visit.point, visit.after_us, *limits_us(job, rules, number, visit), visit.service_s, load)
-        for number, visit, load in zip(stop_numbers(job.spec), visits, load_changes(job), strict=True)
+        QueuedStop(*visit.point, visit.after_us, *limits_us(job, rules, visit), visit.service_s, load)
+        for visit, load in zip(visits, load_changes(job), strict=True)
     )
 
 

@@ -14,7 +14,7 @@ import numpy as np
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import point_of
+from dispatcher.market.job_model.stops import dropoff_of, point_of, route_of
 from dispatcher.market.state.couriers import NOWHERE, START_DECIMALS
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -50,7 +50,7 @@ def disclosed(state: MarketState, courier_id: str, job_id: str, here: Point, *, 
     if state.policy.travel.HasField("planar"):  # the plane of a benchmark has no homes
         return Disclosed(here, 0, is_coarse=False)
     last = state.clocks[courier_id].position
-    is_own = any(visit.point == last for visit in state.visits(job_id))
+    is_own = any(visit.point == last for visit in state.visits[job_id])
     was_elsewhere = not is_own and one_great_circle_m(*last, *here) < LEFT_STOP_M
     is_coarse = not is_next or was_elsewhere or is_near_home(state, courier_id, here)
     decimals = COARSE_DECIMALS if is_coarse else DECIMALS
@@ -74,12 +74,14 @@ def seen_by_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.T
     The job's other stops are other people's doors, so the position is also coarse until the courier has left them.
     """
     shown = tracking_pb.TrackedCourier(display_name=seen.display_name, vehicle_type=seen.vehicle_type)
-    open_stops = sum(not record.HasField("end_time") for record in job.stops)
+    route, own = route_of(job), dropoff_of(job)
+    others = [stop for stop in route[1:] if stop.place.position != own.place.position]
+    open_stops = sum(stop.state == job_pb.STOP_STATE_OPEN for stop in route[1 : route.index(own)])
     if job.state == lifecycle.PICKED_UP:
         shown.stops_before = seen.stops_before + open_stops
     if seen.HasField("position"):
         here, shown.accuracy_metres = point_of(seen.position), seen.accuracy_metres
-        doors = (point_of(stop.place.position) for stop in job.spec.stops)
+        doors = (point_of(stop.place.position) for stop in others)
         if open_stops or any(one_great_circle_m(*door, *here) < LEFT_STOP_M for door in doors):
             here = _rounded(to_e7(here[0]), to_e7(here[1]), COARSE_DECIMALS)
             shown.accuracy_metres = _error_m(COARSE_DECIMALS)

@@ -13,9 +13,9 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import SECOND, rounded_us, set_time, timestamp
 from dispatcher.market.job_model.promises import promise_us
-from dispatcher.market.job_model.schedule import driving_us, schedule
-from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, has_ordered_time, key_of, plan_stop, progress_of
-from dispatcher.market.state.jobs import MOST_SPARE_S, open_stops
+from dispatcher.market.job_model.schedule import Visit, driving_us, ordered_until_us, schedule
+from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, PICKUP, StopKey, key_of, plan_stop
+from dispatcher.market.state.jobs import MOST_SPARE_S, awaited_stops
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
 from dispatcher.market.travel.disclosure import disclosed
@@ -35,7 +35,7 @@ FARTHEST_US = 366 * 86_400 * SECOND
 
 def served_us(
     state: MarketState,
-    stops: Sequence[StopKey],
+    stops: Sequence[Visit],
     legs_us: Iterable[int],
     leaves_us: int,
     now_us: int,
@@ -47,12 +47,12 @@ def served_us(
     ``legs_us``: the time to each stop at the courier's pace. ``leaves_us``: when they are where the first leg begins.
     ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
-    visits = [expected_visit(state, state.jobs[stop.job_id], stop.number, now_us) for stop in stops]
+    visits = [expected_visit(state, visit, now_us) for visit in stops]
     legs = [rounded_us(state.delays.expected_leg_s(leg_us / SECOND) * SECOND) if leg_us else 0 for leg_us in legs_us]
-    if stops and (arrived_us := progress_of(state.jobs[stops[0].job_id])[stops[0].number].arrived_us or there_us):
+    if stops and (arrived_us := plans.arrived_us(state, stops[0].key) or there_us):
         # The time since the arrival counts towards the stop's service.
         visit = visits[0]
-        served_for_us = now_us - max(arrived_us + visit.setup_us, state.visit(*stops[0]).after_us)
+        served_for_us = now_us - max(arrived_us + visit.setup_us, stops[0].after_us)
         visits[0] = visit._replace(stay_us=max(visit.stay_us - max(served_for_us, 0), 0))
         legs[0], leaves_us = 0, arrived_us
     return [times.begun_us for times in schedule(visits, legs, leaves_us)]
@@ -72,9 +72,9 @@ def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int
     }
 
 
-def _learned_kind(stop: StopKey) -> job_pb.StopKind:
+def _learned_kind(stop: StopKey) -> job_pb.StopPurpose:
     """Return the kind of stop whose delays apply: stops after the pickup are delayed like drop-offs."""
-    return job_pb.STOP_KIND_PICKUP if stop.number == FIRST else job_pb.STOP_KIND_DROPOFF
+    return job_pb.STOP_PURPOSE_PICKUP if stop.purpose == PICKUP else job_pb.STOP_PURPOSE_DROPOFF
 
 
 def spare_s(job: job_pb.Job, dropoff_us: int) -> int:
@@ -99,9 +99,9 @@ def fill_accepted_times(
     courier, stops = state.couriers[offer.courier_id], _open_stops(state, offer, answer.job_ids)
     here = state.columns.last_point(state.courier_index[offer.courier_id])
     for job_id in answer.job_ids:
-        shown = disclosed(state, offer.courier_id, job_id, here, is_next=stops[0].job_id == job_id)
+        shown = disclosed(state, offer.courier_id, job_id, here, is_next=stops[0].key.job_id == job_id)
         plan_times = _plan_times(state, courier, stops, shown.point, now_us)
-        pickup, dropoff = StopKey(job_id, FIRST), StopKey(job_id, LAST)
+        pickup, dropoff = state.visits[job_id][FIRST].key, state.visits[job_id][LAST].key
         times = {pickup: plan_times[pickup], dropoff: plan_times[dropoff]}
         if state.job_rules.shares_en_route:
             times = with_later_jobs(state, times, spare_s(state.jobs[job_id], times[dropoff]), now_us)
@@ -111,47 +111,45 @@ def fill_accepted_times(
                 set_time(stamp, now_us + round((served - now_us) / STEP_US) * STEP_US)
 
 
-def _open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[StopKey]:
+def _open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[Visit]:
     """Return the stops that the courier has to make after accepting an offer of these jobs."""
-    stops = []
-    for stop in offer.plan:
-        job = state.jobs.get(stop.job_id)
-        if job is not None and (stop.job_id in job_ids or plans.is_open_stop(job, offer.courier_id, stop)):
-            stops.append(key_of(stop))
-    return stops
+    return [
+        state.visit(stop)
+        for stop in offer.plan[:]
+        if stop.job_id in job_ids or plans.is_open_stop(state, offer.courier_id, stop)
+    ]
 
 
 def _plan_times(
-    state: MarketState, courier: courier_pb.Courier, stops: Sequence[StopKey], here: Point, now_us: int
+    state: MarketState, courier: courier_pb.Courier, stops: Sequence[Visit], here: Point, now_us: int
 ) -> dict[StopKey, int]:
     """Return when each stop of a plan is served, if the courier's last position on the log is ``here``."""
     position_us = state.columns.position_us.item(state.courier_index[courier.courier_id])
     # If the first stop changes, the courier cannot have started for it before now.
-    same_first_stop = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
+    same_first_stop = bool(stops and courier.plan) and stops[0].key == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_first_stop else max(position_us, now_us)
     travel, pace = travel_of(state, courier.courier_id), pace_of(state, courier.courier_id, start_us)
-    legs = driving_us(travel, here, [state.visit(*stop) for stop in stops], start_us, pace)
-    return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
+    legs = driving_us(travel, here, stops, start_us, pace)
+    return dict(zip([visit.key for visit in stops], served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
 # --- Learning
 
 
-def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None:
+def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int) -> None:
     """Learn from the leg since the courier's last stop, if it was all driving. Call it before the courier moves.
 
-    ``at_us``: when the courier arrived at the stop with this number, or else ended it. Couriers wait for a window
+    ``at_us``: when the courier arrived at this stop, or else ended it. Couriers wait for a window
     anywhere, apps report a stop before or after its service, and a change can turn a courier round. So no leg counts
     while one of the courier's jobs has ordered time or a change.
     """
-    clock, end = state.clocks[job.courier_id], state.visit(job.job_id, number).point
+    clock, end = state.clocks[job.courier_id], visit.point
     start, began_us = clock.position, clock.counted_until_us
-    if start != end and not any(
-        has_ordered_time(state.visits(job_id), began_us) or state.jobs[job_id].HasField("change")
-        for job_id in state.couriers[job.courier_id].job_ids
-    ):
-        _, model_s = travel_of(state, job.courier_id).leg(*start, *end, began_us / SECOND)
-        state.delays.add_leg(model_s, (at_us - began_us) / SECOND / pace_of(state, job.courier_id, began_us))
+    for job_id in state.couriers[job.courier_id].job_ids[:]:
+        if start == end or ordered_until_us(state.visits[job_id]) > began_us or state.jobs[job_id].HasField("change"):
+            return
+    _, model_s = travel_of(state, job.courier_id).leg(*start, *end, began_us / SECOND)
+    state.delays.add_leg(model_s, (at_us - began_us) / SECOND / pace_of(state, job.courier_id, began_us))
 
 
 def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:
@@ -166,24 +164,21 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
     here = state.columns.last_point(number)
     after = _plan_times(state, courier, plan, here, state.time_us)
     if courier.plan:
-        before = _plan_times(state, courier, [key_of(stop) for stop in courier.plan], here, state.time_us)
+        before = _plan_times(state, courier, list(map(state.visit, courier.plan)), here, state.time_us)
         for stop, served in before.items():
-            if stop.number in (FIRST, LAST):
+            if stop.purpose in (PICKUP, DROPOFF):
                 state.delays.add_delay(_learned_kind(stop), (after.get(stop, served) - served) / SECOND)
     spare = _known_spare(state, number)
     for job_id in job_ids:
-        last = StopKey(job_id, LAST)
+        last = state.visits[job_id][LAST].key
         if last in after:  # plans of damaged logs may lack stops
             spare[job_id] = spare_s(state.jobs[job_id], after[last])
-    _change_plan(state, number, map(plan_stop, plan), spare)
+    _change_plan(state, number, map(plan_stop, after), spare)
 
 
 def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
     """Count how long jobs wait for a courier whose plan has changed. ``number``: the courier's index."""
-    if number in state.delays.stops:
-        _change_plan(state, number, courier.plan, _known_spare(state, number))
-    else:
-        state.delays.change_plan(number, [], state.time_us)
+    _change_plan(state, number, courier.plan, _known_spare(state, number))
 
 
 def _known_spare(state: MarketState, number: int) -> dict[str, int]:
@@ -191,4 +186,4 @@ def _known_spare(state: MarketState, number: int) -> dict[str, int]:
 
 
 def _change_plan(state: MarketState, number: int, plan: Iterable[job_pb.PlanStop], spare: Mapping[str, int]) -> None:
-    state.delays.change_plan(number, open_stops(plan, spare), state.time_us)
+    state.delays.change_plan(number, awaited_stops(plan, spare), state.time_us)

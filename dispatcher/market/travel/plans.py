@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from math import isfinite
 
 import numpy as np
@@ -12,7 +12,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import Amounts, load_changes
 from dispatcher.market.job_model.promises import limits_us, ride_limit_us
 from dispatcher.market.job_model.schedule import driving_us, in_one_visit, schedule
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, is_open, key_of, progress_of, proof_of
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, StopKey, stop_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.units import Floats, Point
@@ -27,26 +27,31 @@ LATITUDE, LONGITUDE, EARLIEST, LATEST, DUE, RIDE_LIMIT = range(6)
 PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE = range(6, WIDTH)
 
 
-def is_open_stop(job: job_pb.Job, courier_id: str, stop: job_pb.PlanStop) -> bool:
+def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> bool:
     """Return whether the courier still has to make this stop."""
-    return job.courier_id == courier_id and job.state in lifecycle.HELD and is_open(job, key_of(stop).number)
+    job = state.jobs.get(stop.job_id)
+    is_held = job is not None and job.courier_id == courier_id and job.state in lifecycle.HELD
+    return is_held and stop_of(state.jobs[stop.job_id], stop.stop_id).state == job_pb.STOP_STATE_OPEN
 
 
-def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Iterable[job_pb.PlanStop]) -> None:
+def arrived_us(state: MarketState, stop: StopKey | job_pb.PlanStop) -> int:
+    """Return when the courier has reported the arrival at a stop of their plan, in market time, or 0."""
+    return micros(stop_of(state.jobs[stop.job_id], stop.stop_id).arrive_time)
+
+
+def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> None:
     """Replace the plan by these stops, without those that are done."""
     del courier.plan[:]
-    courier.plan.extend(stops)
-    drop_done_stops(state, courier)
+    courier.plan.extend([stop for stop in stops[:] if is_open_stop(state, courier.courier_id, stop)])
+    for stop in courier.plan[:]:  # in a converted log, only the job knows the purpose of a stop
+        stop.purpose = state.visit(stop).key.purpose
 
 
-def drop_done_stops(state: MarketState, courier: courier_pb.Courier) -> None:
-    """Remove stops from the plan that are done, or whose job the courier no longer holds."""
-    jobs, courier_id, plan = state.jobs, courier.courier_id, courier.plan
-    for place in range(len(plan) - 1, -1, -1):
-        stop = plan[place]
-        job = jobs.get(stop.job_id)
-        if job is None or not is_open_stop(job, courier_id, stop):
-            del plan[place]
+def drop_stops(courier: courier_pb.Courier, job_id: str, kept: Collection[int] = ()) -> None:
+    """Remove the stops of a job from the plan, except for those with the ids ``kept``."""
+    for stop in courier.plan[:]:
+        if stop.job_id == job_id and stop.stop_id not in kept:
+            courier.plan.remove(stop)
 
 
 def optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
@@ -54,8 +59,8 @@ def optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
 
     Apps need not report the stops between pickup and drop-off that need no proof.
     """
-    for place, (job_id, number) in enumerate(map(key_of, plan)):
-        if number in (FIRST, LAST) or proof_of(state.jobs[job_id].spec, number):
+    for place, stop in enumerate(plan):
+        if state.visit(stop).rank in (FIRST, LAST) or stop_of(state.jobs[stop.job_id], stop.stop_id).proof:
             return place
     return 0
 
@@ -71,10 +76,9 @@ def route_metres(state: MarketState, courier_id: str, start: Point, end: Point) 
 def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
     """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
     plan = courier.plan[:]  # a slice is faster to go through
-    stops = [key_of(stop) for stop in plan]
-    visits = [state.visit(*stop) for stop in stops]
+    visits = list(map(state.visit, plan))
     if state.job_rules.one_pickup:
-        visits = in_one_visit(visits, [stop.number for stop in stops])
+        visits = in_one_visit(visits)
     travel, pace = travel_of(state, courier.courier_id), pace_of(state, courier.courier_id, leaves_us)
     legs_us = driving_us(travel, here, visits, leaves_us, pace)
     for stop, times in zip(plan, schedule(visits, legs_us, leaves_us), strict=True):
@@ -83,7 +87,7 @@ def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, le
 
 def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
     """Return when the courier is expected to leave a stop of their plan, in market time."""
-    return micros(stop.expected_time) + state.visit(*key_of(stop)).stay_us
+    return micros(stop.expected_time) + state.visit(stop).stay_us
 
 
 def overdue_stop(state: MarketState, courier: courier_pb.Courier, by_us: int) -> job_pb.PlanStop | None:
@@ -91,7 +95,7 @@ def overdue_stop(state: MarketState, courier: courier_pb.Courier, by_us: int) ->
     # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
     if not (plan := courier.plan) or (stop := plan[0]).expected_time.seconds > by_us // SECOND:
         return None
-    if not progress_of(state.jobs[stop.job_id])[key_of(stop).number].arrived_us:
+    if not arrived_us(state, stop):
         stop = plan[optional_stops(state, plan)]
     return stop if left_us(state, stop) <= by_us else None
 
@@ -110,22 +114,22 @@ def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
     previous_places: dict[str, int] = {}
     loads: dict[str, list[Amounts]] = {}
     rules = state.job_rules
-    for place, (job_id, number) in enumerate(map(key_of, courier.plan)):
-        job, visit = state.jobs[job_id], state.visit(job_id, number)
+    for place, stop in enumerate(courier.plan):
+        job_id, job, visit = stop.job_id, state.jobs[stop.job_id], state.visit(stop)
         if job_id not in loads:
             loads[job_id] = load_changes(job)
-        if number == FIRST:
+        if visit.rank == FIRST:
             pickup_places[job_id] = place
         rows[place] = (
             *visit.point,
             visit.after_us,
-            *(np.inf if limit_us == NEVER else limit_us for limit_us in limits_us(job, rules, number, visit)),
-            ride_limit_us(job, rules) if number == LAST else np.inf,
-            pickup_places.get(job_id, -1) if number == LAST else -1,
+            *(np.inf if limit_us == NEVER else limit_us for limit_us in limits_us(job, rules, visit)),
+            ride_limit_us(job, rules) if visit.rank == LAST else np.inf,
+            pickup_places.get(job_id, -1) if visit.rank == LAST else -1,
             previous_places.get(job_id, -1),
-            micros(job.pickup_time) if job.state == lifecycle.PICKED_UP else 0,
-            number == FIRST,
-            *loads[job_id][number],
+            micros(job.stops[FIRST].end_time) if job.state == lifecycle.PICKED_UP else 0,
+            visit.rank == FIRST,
+            *loads[job_id][visit.rank],
             visit.service_s,
         )
         previous_places[job_id] = place
@@ -134,5 +138,5 @@ def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
 
 def end_of(state: MarketState, courier: courier_pb.Courier) -> tuple[Point, int]:
     """Return where and when (market time) a plan ends. The plan must not be empty."""
-    last = courier.plan[-1]
-    return state.visit(*key_of(last)).point, left_us(state, last)
+    visit = state.visit(last := courier.plan[-1])
+    return visit.point, micros(last.expected_time) + visit.stay_us

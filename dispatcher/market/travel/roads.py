@@ -10,8 +10,9 @@ from typing import NamedTuple
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shortened
 from dispatcher.core.times import LONGEST_US, SECOND
-from dispatcher.market.job_model.schedule import driving_us, paced_us
-from dispatcher.market.job_model.stops import FIRST, field_of, legs_of, places_of, point_of, stop_numbers, visits_of
+from dispatcher.market.job_model.orders import field_of
+from dispatcher.market.job_model.schedule import driving_us, legs_of, paced_us, ranked, visits_of
+from dispatcher.market.job_model.stops import FIRST, points_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import PROFILES, pace_of, profile_of, travel_of
 from dispatcher.policy.defaults import street_distance_m
@@ -33,10 +34,12 @@ class MeasuredLeg(NamedTuple):
     source: job_pb.TripSource
 
 
-def priced_profile(roads: Roads, spec: job_pb.JobSpec) -> Profile:
+def priced_profile(roads: Roads, job: job_pb.Job) -> Profile:
     """Return the profile that prices a job: the first one of the roads that a vehicle of the job may use."""
-    allowed = {PROFILES.get(vehicle) for vehicle in spec.vehicle_types} or set(Profile)
-    return next((one for one in roads.profiles if one in allowed), min(roads.profiles, default=Profile.CAR))
+    if not roads.profiles:
+        return Profile.CAR
+    allowed = {PROFILES.get(vehicle) for vehicle in job.vehicle_types} or set(Profile)
+    return next((one for one in roads.profiles if one in allowed), min(roads.profiles))
 
 
 def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile, at_us: int) -> MeasuredLeg:
@@ -58,7 +61,7 @@ def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile,
 
 def lacked_router(roads: Roads, job: job_pb.Job) -> bool:
     """Return whether an estimate has stood in for the router in the trip of a job."""
-    return job.trip_source > job_pb.TRIP_SOURCE_ROUTER and priced_profile(roads, job.spec) in roads.router_profiles
+    return job.trip_source > job_pb.TRIP_SOURCE_ROUTER and priced_profile(roads, job) in roads.router_profiles
 
 
 def routed_pickup(state: MarketState, query: RouteQuery, courier_id: str, at_us: int) -> tuple[float, float] | None:
@@ -77,7 +80,7 @@ def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us:
     ``pace``: replaces the courier's own.
     """
     pace = pace or pace_of(state, courier_id, at_us)
-    if not job.trip_source or profile_of(state, courier_id) == priced_profile(state.roads, job.spec) == Profile.CAR:
+    if not job.trip_source or profile_of(state, courier_id) == priced_profile(state.roads, job) == Profile.CAR:
         return paced_us(legs_of(job), pace)
     visits = visits_of(job, state.job_rules.usual_service_us)
     return driving_us(travel_of(state, courier_id), visits[FIRST].point, visits, at_us, pace)
@@ -89,8 +92,8 @@ def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us:
 def check_streets(state: MarketState, job: job_pb.Job, known: Collection[Point]) -> None:
     """Raise InvalidField for a stop that is further from a street than the policy allows. ``known`` points pass."""
     roads, most_m = state.roads, street_distance_m(state.policy.travel)
-    points, profile = [point_of(place.position) for place in places_of(job.spec)], priced_profile(roads, job.spec)
-    for index, (number, point) in enumerate(zip(stop_numbers(job.spec), points, strict=True)):
+    points, profile = points_of(job), priced_profile(roads, job)
+    for index, ((rank, _), point) in enumerate(zip(ranked(job), points, strict=True)):
         if point in known:
             continue
         # The legs that price the trip also say how far their ends are from a street.
@@ -104,7 +107,7 @@ def check_streets(state: MarketState, job: job_pb.Job, known: Collection[Point])
                 f"is more than {most_m} m from a street of this market's map. Choose a place nearer to a street"
                 " (the limit is travel.street_distance_metres of the policy)"
             )
-            raise InvalidField(field_of(number, "place.position"), text, "FAR_FROM_STREET")
+            raise InvalidField(field_of(rank, "place.position"), text, "FAR_FROM_STREET")
 
 
 def lacks_route(state: MarketState, job: job_pb.Job) -> bool:

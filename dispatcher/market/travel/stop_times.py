@@ -8,17 +8,8 @@ from __future__ import annotations
 from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.job_model.promises import trip_of
-from dispatcher.market.job_model.stops import (
-    FIRST,
-    LAST,
-    Visit,
-    has_ordered_time,
-    has_ready_window,
-    is_estimated,
-    progress_of,
-    ready_us,
-    visits_of,
-)
+from dispatcher.market.job_model.schedule import Visit, ordered_until_us, visits_of
+from dispatcher.market.job_model.stops import FIRST, LAST, is_estimated, ready_us
 from dispatcher.market.state.market import MarketState
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
@@ -79,30 +70,28 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     if not (rule.HasField("preparation") or rule.stop_durations):
         return
     first, *_, last = visits_of(job, state.job_rules.usual_service_us)
-    if rule.HasField("preparation") and job.spec.kind == DELIVERY and not has_ready_window(job):
+    if rule.HasField("preparation") and job.kind == DELIVERY and not job.stops[FIRST].HasField("after"):
         seconds = _estimate_s(state, PREPARATION, first.point, now_us, span(rule.preparation) / SECOND)
         latest_us = trip_of(job, state.job_rules, now_us).latest_start_us - MARGIN_US
         set_time(job.estimated_ready_time, max(min(now_us + round(seconds) * SECOND, latest_us), now_us))
     if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times
-        for number, visit, field in (FIRST, first, "usual_pickup_duration"), (LAST, last, "usual_dropoff_duration"):
-            job.ClearField(field)
-            seconds = _estimate_s(state, _BY_STOP[job.spec.kind, number], visit.point, max(ready_us(job), now_us), 0)
+        for visit in first, last:
+            job.stops[visit.rank].ClearField("usual_duration")
+            seconds = _estimate_s(state, _BY_STOP[job.kind, visit.rank], visit.point, max(ready_us(job), now_us), 0)
             if visit.service_us is None and seconds >= STEP_S:
-                getattr(job, field).seconds = round(seconds / STEP_S) * STEP_S
+                job.stops[visit.rank].usual_duration.seconds = round(seconds / STEP_S) * STEP_S
 
 
-def expected_visit(state: MarketState, job: job_pb.Job, number: int, now_us: int) -> Visit:
+def expected_visit(state: MarketState, visit: Visit, now_us: int) -> Visit:
     """Return an open stop for an ETA, with the durations that the market has learned. It cannot begin in the past."""
-    visit = state.visit(job.job_id, number)
-    visit = visit._replace(stay_us=visit.stay_us - visit.learned_us, learned_us=0)
-    learned = _BY_STOP.get((job.spec.kind, FIRST if number == FIRST else LAST), GOODS_PICKUP)
-    if number == FIRST:
-        seconds = _estimate_s(state, learned, visit.point, now_us, visit.setup_us / SECOND or FIRST_PICKUP_S)
-        setup_us = round(seconds * SECOND)
-        return visit._replace(after_us=max(visit.after_us + setup_us, now_us), setup_us=setup_us)
-    if visit.service_us is None and not visit.stay_us:
-        visit = visit._replace(stay_us=round(_estimate_s(state, learned, visit.point, now_us, 0) * SECOND))
-    return visit._replace(after_us=max(visit.after_us, now_us))
+    after_us, setup_us, stay_us = visit.after_us, visit.setup_us, visit.stay_us - visit.learned_us
+    learned = _BY_STOP.get((state.jobs[visit.key.job_id].kind, FIRST if visit.rank == FIRST else LAST), GOODS_PICKUP)
+    if visit.rank == FIRST:
+        setup_us = round(_estimate_s(state, learned, visit.point, now_us, setup_us / SECOND or FIRST_PICKUP_S) * SECOND)
+        after_us += setup_us
+    elif visit.service_us is None and not stay_us:
+        stay_us = round(_estimate_s(state, learned, visit.point, now_us, 0) * SECOND)
+    return Visit(visit.point, max(after_us, now_us), visit.before_us, visit.service_us, setup_us, stay_us)
 
 
 # --- Learning
@@ -110,21 +99,21 @@ def expected_visit(state: MarketState, job: job_pb.Job, number: int, now_us: int
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     """Learn from a job that was just picked up: how long its goods took, and how long its courier stayed."""
-    visits, (arrived_us, ended_us, _) = state.visits(job.job_id), progress_of(job)[FIRST]
-    point, learned = visits[FIRST].point, _BY_STOP.get((job.spec.kind, FIRST))
+    visits, (arrived_us, ended_us) = state.visits[job.job_id], _at_pickup_us(job)
+    point, learned = visits[FIRST].point, _BY_STOP.get((job.kind, FIRST))
     if learned is None:
         return
     held = (state.jobs[job_id] for job_id in state.couriers[job.courier_id].job_ids)
-    at_place = (one for one in held if state.visit(one.job_id, FIRST).point == point)
-    together = [one for one in at_place if not 0 < progress_of(one)[FIRST].ended_us < arrived_us]
+    at_place = (one for one in held if state.visits[one.job_id][FIRST].point == point)
+    together = [one for one in at_place if not 0 < micros(one.stops[FIRST].end_time) < arrived_us]
     # A courier who collects several jobs waits for the last one. An estimate does not say when that was.
     known_us = (ready_us(one) for one in together if not is_estimated(one))
     since_us = max([arrived_us, *(at_us for at_us in known_us if at_us <= ended_us)])
     stayed_s = (ended_us - since_us) // SECOND
     usual_s = _estimate_s(state, learned, point, ended_us, FIRST_PICKUP_S)
-    has_ordered = has_ordered_time(visits[1:], since_us) or visits[FIRST].service_us is not None
+    has_ordered = ordered_until_us(visits[1:]) > since_us or visits[FIRST].service_us is not None
     has_waited = bool(arrived_us) and not has_ordered and stayed_s > 2 * usual_s + WAITED_S
-    if job.spec.kind == DELIVERY:
+    if job.kind == DELIVERY:
         is_exact = has_waited and not any(_is_awaited_longer(one, job) for one in together)
         _learn_preparation(state, job, ended_us - round(usual_s) * SECOND if is_exact else None)
     is_early = not is_estimated(job) and ended_us < ready_us(job)
@@ -132,23 +121,29 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
         _add(state, learned, point, ended_us, Observation(min(max(stayed_s, 0), LONGEST_STOP_S)))
 
 
+def _at_pickup_us(job: job_pb.Job) -> tuple[int, int]:
+    """Return when the courier arrived at a job's pickup and ended it, in market time; 0 without such a report."""
+    first = job.stops[FIRST]
+    return micros(first.arrive_time), micros(first.end_time)
+
+
 def _is_awaited_longer(other: job_pb.Job, job: job_pb.Job) -> bool:
     """Return whether a courier who has waited for ``job`` also waited for a later order, which then ended the wait."""
-    arrived_us, ended_us, _ = progress_of(other)[FIRST]
-    is_awaited = bool(arrived_us) and not 0 < ended_us <= progress_of(job)[FIRST].arrived_us
+    arrived_us, ended_us = _at_pickup_us(other)
+    is_awaited = bool(arrived_us) and not 0 < ended_us <= micros(job.stops[FIRST].arrive_time)
     return is_awaited and is_estimated(other) and micros(other.place_time) > micros(job.place_time)
 
 
 def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int | None) -> None:
     """Learn when the goods were ready: as the client said, or when the courier's wait ended, or by the pickup."""
-    placed_us, picked_us = micros(job.place_time), progress_of(job)[FIRST].ended_us
-    if has_ready_window(job) or job.HasField("ready_time"):
+    placed_us, picked_us = micros(job.place_time), micros(job.stops[FIRST].end_time)
+    if job.stops[FIRST].HasField("after") or job.HasField("ready_time"):
         at_us, is_bound = min(ready_us(job), picked_us), picked_us < ready_us(job)
     elif is_estimated(job):
         at_us, is_bound = waited_until_us or picked_us, waited_until_us is None
     else:
         return
-    seconds, point = (at_us - placed_us) // SECOND, state.visit(job.job_id, FIRST).point
+    seconds, point = (at_us - placed_us) // SECOND, state.visits[job.job_id][FIRST].point
     if 0 <= seconds <= LONGEST_PREPARATION_S:
         prior_s = span(state.policy.jobs.estimates.preparation) / SECOND or seconds
         most_s = round(2 * _estimate_s(state, PREPARATION, point, placed_us, prior_s)) + OUTLIER_S
@@ -158,8 +153,8 @@ def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int
 
 def learn_handover(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
     """Learn how long a drop-off took, if the courier reported the arrival and the client ordered no time there."""
-    visit, arrived_us = state.visit(job.job_id, LAST), progress_of(job)[LAST].arrived_us
-    learned = _BY_STOP.get((job.spec.kind, LAST))
-    if learned is not None and arrived_us and not has_ordered_time([visit], arrived_us):
+    visit, arrived_us = state.visits[job.job_id][LAST], micros(job.stops[LAST].arrive_time)
+    learned = _BY_STOP.get((job.kind, LAST))
+    if learned is not None and arrived_us and ordered_until_us([visit]) <= arrived_us:
         seconds = min(max((ended_us - arrived_us) // SECOND, 0), LONGEST_STOP_S)
         _add(state, learned, visit.point, ended_us, Observation(seconds))

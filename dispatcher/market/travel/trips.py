@@ -2,29 +2,17 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
 from math import ceil
 from typing import NamedTuple
 
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import exact_duration_text
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.job_model.orders import field_of
 from dispatcher.market.job_model.promises import trip_of
-from dispatcher.market.job_model.schedule import Trip, paced_us
-from dispatcher.market.job_model.stops import (
-    FIRST,
-    LAST,
-    Leg,
-    field_of,
-    has_service,
-    legs_of,
-    progress_of,
-    set_legs,
-    stop_numbers,
-    stops_passed,
-    visits_of,
-)
+from dispatcher.market.job_model.schedule import Leg, Trip, legs_of, paced_us, set_legs, visits_of
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, route_of, stops_passed
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.roads import MeasuredLeg, measured_leg, priced_profile
 from dispatcher.money.prices import Served
@@ -54,21 +42,21 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
     visits = visits_of(job, state.job_rules.usual_service_us)
     legs = [Leg(0, 0)] if driven is None else legs_of(job)[: stops_passed(job)]
     start, done = driven or Driven(visits[FIRST].point, Leg(0, 0))
-    profile = priced_profile(state.roads, job.spec)
-    for number in stop_numbers(job.spec)[len(legs) :]:
-        measured = measured_leg(state, start, visits[number].point, profile, leaves_us)
-        left, job.trip_source = _rounded(measured, number), max(job.trip_source, measured.source)
+    profile = priced_profile(state.roads, job)
+    for visit in visits[len(legs) :]:
+        measured = measured_leg(state, start, visit.point, profile, leaves_us)
+        left, job.trip_source = _rounded(measured, visit.rank), max(job.trip_source, measured.source)
         legs.append(Leg(done.metres + left.metres, done.seconds + left.seconds))
-        start, done = visits[number].point, Leg(0, 0)
+        start, done = visit.point, Leg(0, 0)
     trip = Trip.of(visits, paced_us(legs), leaves_us if driven is None else _begun_us(state, job))
-    set_legs(job, legs, -(-trip.duration_us // SECOND) - sum(leg.seconds for leg in legs))
+    set_legs(job, legs, -(-trip.duration_us // SECOND))
     check_length(state, job, trip)
 
 
 def _begun_us(state: MarketState, job: job_pb.Job) -> int:
     """Return when the first stop of a picked-up job began, if it took as long as ordered."""
     first = visits_of(job, state.job_rules.usual_service_us)[FIRST]
-    return max(progress_of(job)[FIRST].ended_us - (first.service_us or 0), first.after_us)
+    return max(micros(job.stops[FIRST].end_time) - (first.service_us or 0), first.after_us)
 
 
 def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now_us: int, *, passed: int = 0) -> Driven:
@@ -78,24 +66,27 @@ def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now
     changes. ``passed``: how many stops count as reached, if not all that the courier has reached.
     """
     visits = visits_of(job, state.job_rules.usual_service_us)
-    before, number = list(pairwise(stop_numbers(job.spec)))[(passed or stops_passed(job)) - 1]
-    planned = legs_of(job)[number]
-    stop = progress_of(job)[before]
-    is_skipped = stop.failed and not stop.arrived_us  # the courier may never have been there
-    profile, least = priced_profile(state.roads, job.spec), Leg(0, 0)
+    before = (passed or stops_passed(job)) - 1
+    stop, rank, planned = route_of(job)[before], visits[before + 1].rank, legs_of(job)[before + 1]
+    # The courier may never have been at a stop that they have left out.
+    is_skipped = stop.state == job_pb.STOP_STATE_FAILED and not stop.HasField("arrive_time")
+    profile, least = priced_profile(state.roads, job), Leg(0, 0)
     if not is_skipped:
-        least = _rounded(measured_leg(state, visits[before].point, here, profile, now_us), number)
-    left = _rounded(measured_leg(state, here, visits[number].point, profile, now_us), number)
+        least = _rounded(measured_leg(state, visits[before].point, here, profile, now_us), rank)
+    left = _rounded(measured_leg(state, here, visits[rank].point, profile, now_us), rank)
     metres, seconds = planned.metres - left.metres, planned.seconds - left.seconds
     return Driven(here, Leg(max(metres, least.metres), max(seconds, least.seconds)))
 
 
 def served_part(state: MarketState, job: job_pb.Job) -> Served:
     """Return the planned route up to the last stop that the courier has served, with the time at the served stops."""
-    served = [number for number, stop in enumerate(progress_of(job)) if stop.ended_us and not stop.failed]
-    served = [number for number in served if number == FIRST or not job.stops[number - 1].HasField("handover_time")]
+    served = [
+        rank
+        for rank, stop in enumerate(route_of(job))
+        if stop.state == job_pb.STOP_STATE_SERVED and stop.purpose != HANDOVER
+    ]
     legs, times = legs_of(job)[: max(served, default=0) + 1], trip_of(job, state.job_rules, _begun_us(state, job)).times
-    at_stops_s = sum(times[number].left_us - times[number].reached_us for number in served) // SECOND
+    at_stops_s = sum(times[rank].left_us - times[rank].reached_us for rank in served) // SECOND
     return Served(sum(leg.metres for leg in legs), sum(leg.seconds for leg in legs) + at_stops_s, len(served[1:]))
 
 
@@ -106,15 +97,15 @@ def check_price(highest: int, currency_code: str) -> None:
         raise InvalidField(_LAST_POSITION, text, "TOO_DEAR")
 
 
-def _rounded(leg: MeasuredLeg, number: int) -> Leg:
-    """Return the leg to the stop with this number, or a part of it, in whole numbers.
+def _rounded(leg: MeasuredLeg, rank: int) -> Leg:
+    """Return the leg to the stop with this rank, or a part of it, in whole numbers.
 
     Metres are rounded to the nearest integer. Seconds are rounded up, so that a promise of exactly this duration can be
     kept; rounding to microseconds first removes errors of floating-point numbers.
     """
     metres, seconds, _ = leg
     if not (0 <= metres <= LONGEST_TRIP and 0 <= seconds <= LONGEST_TRIP):
-        raise InvalidField(field_of(number, "place.position"), "cannot be reached from the stop before it", "NO_WAY")
+        raise InvalidField(field_of(rank, "place.position"), "cannot be reached from the stop before it", "NO_WAY")
     return Leg(round(metres), ceil(round(seconds, 6)))
 
 
@@ -124,9 +115,9 @@ def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
     if seconds <= longest_s:
         return
     limit = f"This market serves trips of at most {exact_duration_text(longest_s)} (jobs.longest_trip of its policy)"
-    if has_service(trip.visits) and sum(leg.seconds for leg in legs_of(job)) <= longest_s:
-        number = max(stop_numbers(job.spec), key=lambda number: trip.visits[number].service_us or 0)
+    longest = max(trip.visits, key=lambda visit: visit.service_us or 0)
+    if longest.service_us and sum(leg.seconds for leg in legs_of(job)) <= longest_s:
         text = f"is too long: with all stops, the trip takes {seconds / 3600:.1f} h. {limit}"
-        raise InvalidField(field_of(number, "service_time"), text, "TRIP_TOO_LONG")
+        raise InvalidField(field_of(longest.rank, "service_time"), text, "TRIP_TOO_LONG")
     text = f"is too far away: {job.trip_distance_metres / 1000:.0f} km and {seconds / 3600:.1f} h from the pickup"
     raise InvalidField(_LAST_POSITION, f"{text}. {limit}", "TRIP_TOO_LONG")

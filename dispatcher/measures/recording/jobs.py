@@ -33,19 +33,19 @@ TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
 
 def job_quoted(body: events_pb.JobQuoted, records: Records) -> None:
     job = body.job
-    records.jobs[job.job_id] = LiveJob(job.spec.kind, "quoted")
+    records.jobs[job.job_id] = LiveJob(job.kind, "quoted")
 
 
 def job_placed(body: events_pb.JobPlaced, records: Records) -> None:
     job = body.job
-    live = records.jobs[job.job_id] = LiveJob(job.spec.kind, STATE_NAMES[job.state], records.now_us)
+    live = records.jobs[job.job_id] = LiveJob(job.kind, STATE_NAMES[job.state], records.now_us)
     records.jobs_placed[JOB_KINDS[live.kind]] += 1
     _copy_trip(live, job, records)
 
 
 def _copy_trip(live: LiveJob, job: job_pb.Job, records: Records) -> None:
     """Copy the places, the distance, the promise and the prices of a job to its record."""
-    pickup, dropoff = job.spec.pickup.position, job.spec.dropoff.position
+    pickup, dropoff = job.stops[0].place.position, job.stops[-1].place.position
     live.pickup, live.dropoff = (pickup.latitude, pickup.longitude), (dropoff.latitude, dropoff.longitude)
     live.area = records.areas.area(*live.pickup, records.policy.planar)
     live.metres = job.trip_distance_metres
@@ -69,7 +69,7 @@ def stop_changed(body: events_pb.StopChanged, records: Records) -> None:
 def job_queued(body: events_pb.JobQueued, records: Records) -> None:
     if body.HasField("job"):  # its expiry stays counted
         live = records.jobs[body.job_id] = LiveJob(
-            body.job.spec.kind, STATE_NAMES[body.job.state], micros(body.job.place_time)
+            body.job.kind, STATE_NAMES[body.job.state], micros(body.job.place_time)
         )
         _copy_trip(live, body.job, records)
     else:

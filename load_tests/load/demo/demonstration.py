@@ -47,13 +47,11 @@ class PickupDelays:
 
     def add(self, job: job_pb.Job) -> None:
         """Add a job; jobs without a pickup do not count."""
-        if not job.HasField("pickup_time"):
+        pickup = job.stops[0]
+        if not pickup.HasField("end_time"):
             return
-        wanted = micros(job.place_time)
-        if job.spec.HasField("pickup_after"):
-            wanted = max(wanted, micros(job.spec.pickup_after))
-        delay = max(micros(job.pickup_time) - wanted, 0) / SECOND
-        self._seconds.setdefault(KINDS[job.spec.kind], array("f")).append(delay)
+        delay = max(micros(pickup.end_time) - max(micros(job.place_time), micros(pickup.after)), 0) / SECOND
+        self._seconds.setdefault(KINDS[job.kind], array("f")).append(delay)
 
     def of(self, kind: str) -> Delay | None:
         """Return the delays of rides (``ride``) or deliveries (``delivery``), or None without any."""

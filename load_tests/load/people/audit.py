@@ -19,8 +19,6 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from services.client import CallError, Unavailable
 
 QUOTED_ID = re.compile(r" '[^']*'")
-# For each timestamp of a job, latest first: the state that the job enters at that time.
-EARLIER_STATES = {"pickup_time": "picked_up", "arrive_time": "at_pickup", "assign_time": "assigned"}
 # The states of jobs that have not ended.
 LIVE_STATES = ("scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 
@@ -95,7 +93,7 @@ class JobAudit:
         """Add a job."""
         self._states[job.job_id] = state_name(job) if self._view is None else state_at(job, self._view)
         if job.HasField("place_time"):
-            self._requests[job.client_id, job.spec.reference] += 1
+            self._requests[job.client_id, job.reference] += 1
 
     def counts(self) -> dict[str, int]:
         """Return the number of acknowledged jobs in each state.
@@ -116,11 +114,13 @@ def state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
     """
     if job.sequence <= view.sequence:
         return state_name(job)
-    states, view_us = {"end_time": state_name(job)} | EARLIER_STATES, micros(view.time)
-    reached = (
-        state for field, state in states.items() if job.HasField(field) and micros(getattr(job, field)) <= view_us
+    entered = (
+        (job.end_time, state_name(job)),
+        (job.stops[0].end_time, "picked_up"),
+        (job.stops[0].arrive_time, "at_pickup"),
+        (job.assign_time, "assigned"),
     )
-    return next(reached, "queued")
+    return next((state for time, state in entered if 0 < micros(time) <= micros(view.time)), "queued")
 
 
 def state_name(job: job_pb.Job) -> str:

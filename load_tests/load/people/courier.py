@@ -13,6 +13,7 @@ import grpc
 import numpy as np
 
 from dispatcher.core.times import timestamp
+from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP, key_of, ordered, stop_of
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -89,8 +90,8 @@ class CourierApp:
         self._jobs: dict[str, job_pb.Job] = {}
         self._plan: list[job_pb.PlanStop] = []
         self._plan_changed = asyncio.Event()
-        # The spec of the next stop's job, as it was when the courier set off.
-        self._followed = job_pb.JobSpec()
+        # The next stop, as it was when the courier set off.
+        self._followed = job_pb.JobStop()
         self._driving: asyncio.Task[None] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -267,16 +268,12 @@ class CourierApp:
             if job is None:
                 await self._next_plan()
                 continue
-            self._followed = job.spec
-            pickup, *doors, dropoff = self._run.points_of(job.spec)
-            if stop.kind == job_pb.STOP_KIND_DROPOFF:
-                await self._drive_to(dropoff, stop)
-                await self._report(stop, pb.PROGRESS_STEP_COMPLETED, self._drive.until_s)
-            elif stop.kind == job_pb.STOP_KIND_BETWEEN:
-                await self._drive_to(doors[stop.number - 1], stop)
+            self._followed, point = stop_of(job, stop.stop_id), self._run.city_point(job, stop.stop_id)
+            if stop.purpose != PICKUP:
+                await self._drive_to(point, stop)
                 await self._report(stop, pb.PROGRESS_STEP_COMPLETED, self._drive.until_s)
             elif job.state == job_pb.JOB_STATE_ASSIGNED:
-                await self._drive_to(pickup, stop)
+                await self._drive_to(point, stop)
                 await self._report(stop, pb.PROGRESS_STEP_ARRIVED, self._drive.until_s)
             else:
                 due = self._pickup_due_s(job)
@@ -286,7 +283,7 @@ class CourierApp:
     def _pickup_due_s(self, job: job_pb.Job) -> float:
         """Return the market second of the pickup: after the order is ready, plus some time at the door."""
         clock, now = self._run.clock, self._run.clock.seconds()
-        ready = job.spec.pickup_after.ToMicroseconds() if job.spec.HasField("pickup_after") else 0
+        ready = job.stops[FIRST].after.ToMicroseconds()
         wait = max((ready - clock.micros(now)) / 1e6, 0.0) if ready else 0.0
         return now + wait + float(self._rng.uniform(*self._run.habits.dwell_s))
 
@@ -295,15 +292,17 @@ class CourierApp:
         if stop is None or not self._plan:
             return stop is None and not self._plan
         first, job = self._plan[0], self._jobs.get(stop.job_id)
-        if job is not None and job.spec != self._followed:
+        if job is not None and ordered(stop_of(job, stop.stop_id)) != ordered(self._followed):
             return False
-        return (first.job_id, first.kind, first.number) == (stop.job_id, stop.kind, stop.number)
+        return key_of(first) == key_of(stop)
 
     async def _report(self, stop: job_pb.PlanStop, step: pb.ProgressStep, due_s: float) -> None:
         """Report a step, unless the plan has changed, and wait for the next plan."""
         if self._is_next(stop) and stop.job_id in self._jobs:
             self._plan_changed.clear()
-            self._send(due_s, progress=pb.Progress(job_id=stop.job_id, step=step, stop=stop.number))
+            # The audit finds the steps at the first and the last stop as steps of the whole job.
+            is_end = stop.purpose == PICKUP or stop.stop_id == self._jobs[stop.job_id].stops[LAST].stop_id
+            self._send(due_s, progress=pb.Progress(job_id=stop.job_id, step=step, stop=0 if is_end else stop.stop_id))
             await self._next_plan()
 
     async def _next_plan(self) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from dispatcher.market.job_model.stops import places_of
+from dispatcher.market.job_model.stops import point_of, stop_of
 from gig.v1 import job_pb2 as job_pb
 from load_tests.load.people.audit import AckLog
 from load_tests.load.people.clock import MarketClock
@@ -92,11 +92,11 @@ class RunContext:
     tally: CourierTally = field(default_factory=CourierTally)
     trip_points: dict[str, tuple[CityPoint, ...]] = field(default_factory=dict)
 
-    def points_of(self, spec: job_pb.JobSpec) -> list[CityPoint]:
-        """Return the stops of a job as points of the city, even if someone outside the run has placed or changed it."""
-        known = {(point.latitude, point.longitude): point for point in self.trip_points.get(spec.reference, ())}
-        positions = ((place.position.latitude, place.position.longitude) for place in places_of(spec))
-        return [known.get(position) or self.city.nearest(*position) for position in positions]
+    def city_point(self, job: job_pb.Job, stop_id: int) -> CityPoint:
+        """Return a stop of a job as a point of the city, even if someone outside the run has placed or changed it."""
+        known = {(point.latitude, point.longitude): point for point in self.trip_points.get(job.reference, ())}
+        position = point_of(stop_of(job, stop_id).place.position)
+        return known.get(position) or self.city.nearest(*position)
 
     def count_failure(self, error: CallError) -> None:
         """Record an attempt of a call that failed, if the run measures calls."""

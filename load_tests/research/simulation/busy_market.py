@@ -221,7 +221,7 @@ class BusyMarket:
         steps = [("ARRIVED", drive_s), ("PICKED_UP", float(self._rng.uniform(10, 300))), ("COMPLETED", trip_s)]
         if self._happens(RELEASES):
             steps = [("FAILED", drive_s / 2)]
-        dropoff = job.spec.dropoff.position.latitude, job.spec.dropoff.position.longitude
+        dropoff = job.stops[-1].place.position.latitude, job.stops[-1].place.position.longitude
         self._step(job.job_id, answered.courier_id, steps, number, dropoff)
 
     def _step(

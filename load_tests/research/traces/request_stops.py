@@ -60,13 +60,14 @@ def _invalid_rows(
 
 
 def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
-    """Return the stops of jobs in a log, with what happened there."""
+    """Return the stops that clients have ordered between pickup and drop-off, with what happened there."""
     rows = []
     for job in jobs:
-        kind = load_kind(job.spec.kind)
-        for number, stop in enumerate(job.spec.stops, 1):
-            record = job.stops[number - 1] if number <= len(job.stops) else job_pb.StopRecord()
-            ended = record.HasField("end_time")
+        kind = load_kind(job.kind)
+        for stop in job.stops:
+            if stop.purpose != job_pb.STOP_PURPOSE_BETWEEN or stop.state == job_pb.STOP_STATE_REMOVED:
+                continue
+            ended = stop.HasField("end_time")
             rows.append(
                 (
                     job.job_id,
@@ -77,8 +78,8 @@ def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
                     span(stop.service_time) / SECOND if stop.HasField("service_time") else None,
                     getattr(stop.loaded, kind),
                     getattr(stop.unloaded, kind),
-                    ("failed" if record.failed else "completed") if ended else None,
-                    micros(record.end_time) if ended else None,
+                    ("failed" if stop.state == job_pb.STOP_STATE_FAILED else "completed") if ended else None,
+                    micros(stop.end_time) if ended else None,
                 )
             )
     return table_of_rows(STOPS, rows)

@@ -76,7 +76,7 @@ def field_column(record: type[Message], name: str, path: str, text: str) -> Colu
 
 
 def fields_on(message: Descriptor, path: str) -> list[FieldDescriptor]:
-    """Return the fields on a path such as ``spec.pickup.position``. Raises KeyError for an unknown field."""
+    """Return the fields on a path such as ``stops.place.position``. Raises KeyError for an unknown field."""
     found = []
     for name in path.split("."):
         found.append(message.fields_by_name[name])

@@ -136,19 +136,19 @@ _JOBS = Decoder(JOBS.record, paths_of(JOBS.columns))
 _STOPS = Decoder(
     job_pb.Job,
     {
-        "latitude": "spec.stops.place.position.latitude",
-        "longitude": "spec.stops.place.position.longitude",
-        "earliest_time": "spec.stops.after",
-        "promise_time": "spec.stops.before",
+        "stop": "stops.purpose",
+        "stop_id": "stops.stop_id",
+        "first_attempt_id": "stops.first_attempt_id",
+        "state": "stops.state",
+        "latitude": "stops.place.position.latitude",
+        "longitude": "stops.place.position.longitude",
+        "earliest_time": "stops.after",
+        "before": "stops.before",
+        "arrive_time": "stops.arrive_time",
+        "done_time": "stops.end_time",
     },
-    each="spec.stops",
-)
-_STOP_RECORDS = Decoder(
-    job_pb.Job,
-    {"arrive_time": "stops.arrive_time", "done_time": "stops.end_time", "failed": "stops.failed"},
     each="stops",
 )
-_DROPOFFS = Decoder(job_pb.Job, {"earliest_time": "spec.dropoff_after", "arrive_time": "dropoff_arrive_time"})
 _OFFERS = Decoder(OFFERS.record, paths_of(OFFERS.columns), each="offer_made.offer.jobs")
 _ANSWERS = Decoder(ANSWERS.record, paths_of(ANSWERS.columns))
 _LEGS = Decoder(
@@ -201,27 +201,33 @@ def money(events: Sequence[Posted]) -> Tables:
 
 def jobs(records: Sequence[bytes]) -> Tables:
     """Return the jobs, and the stops of each in the order of its route."""
-    job, of_job = _JOBS.decode(records)
-    between, of_stop = _STOPS.decode(records)
-    between |= _STOP_RECORDS.decode(records)[0] | {"number": _numbers(of_stop)}
-    pickup = {"earliest_time": job["pickup_after"], "arrive_time": job["arrive_time"], "done_time": job["pickup_time"]}
-    completed = pc.if_else(pc.equal(job["state"], "completed"), job["end_time"], None)
-    dropoff = _DROPOFFS.decode(records)[0] | {"promise_time": job["promise_time"], "done_time": completed}
-    for stop, end in (("pickup", pickup), ("dropoff", dropoff)):
-        end |= {"latitude": job[f"{stop}_latitude"], "longitude": job[f"{stop}_longitude"]}
-        end |= {"number": pa.repeat(0, len(records)), "failed": pa.repeat(False, len(records))}
-    parts = (
-        pa.table(columns | {"stop": pa.repeat(stop, len(indices)), "job": indices})
-        for stop, columns, indices in (
-            ("pickup", pickup, of_job),
-            ("between", between, of_stop),
-            ("dropoff", dropoff, of_job),
-        )
-    )
-    table = pa.concat_tables(parts, promote_options="default").sort_by("job")  # the sort is stable
-    stops = {name: table[name].combine_chunks() for name in table.column_names}
-    shared = {name: job[name] for name in ("job_id", "courier_id", "place_time")}
-    return {"jobs": job, "stops": stops | _taken(shared, stops["job"])}
+    (job, of_job), (stop, of_stop) = _JOBS.decode(records), _STOPS.decode(records)
+    on_route = pc.indices_nonzero(pc.not_equal(stop["state"].fill_null(""), "removed"))
+    stop, of_stop = _taken(stop, on_route), of_stop.take(on_route)
+
+    def last_where(mask: pa.Array) -> Arrays:
+        """Return the last stop of each job for which the mask is true, or nulls."""
+        rows = pc.indices_nonzero(mask)[::-1]
+        return _taken(stop, rows.take(pc.index_in(of_job, of_stop.take(rows))))
+
+    is_pickup, is_dropoff = (pc.equal(stop["stop"], purpose) for purpose in ("pickup", "dropoff"))
+    repeats_dropoff = pc.equal(stop["first_attempt_id"], last_where(is_dropoff)["stop_id"].take(of_stop))
+    pickup, dropoff = last_where(is_pickup), last_where(pc.or_(is_dropoff, repeats_dropoff))
+    job |= {
+        "pickup_after": pickup["earliest_time"],
+        "arrive_time": pickup["arrive_time"],
+        "pickup_time": pickup["done_time"],
+    }
+    for axis in ("latitude", "longitude"):
+        job |= {f"pickup_{axis}": pickup[axis], f"dropoff_{axis}": dropoff[axis]}
+    stop |= _taken({name: job[name] for name in ("job_id", "courier_id", "place_time", "promise_time")}, of_stop)
+    is_last = np.diff(of_stop.to_numpy(), append=len(records)) > 0
+    stop |= {
+        "promise_time": pc.if_else(is_last, stop["promise_time"], pc.if_else(is_pickup, None, stop["before"])),
+        "number": pc.if_else(is_dropoff, 0, pc.subtract(_numbers(of_stop), 1)),
+        "failed": pc.equal(stop["state"], "failed"),
+    }
+    return {"jobs": job, "stops": stop}
 
 
 def _taken(arrays: Arrays, indices: pa.Array) -> Arrays:

@@ -98,7 +98,7 @@ def sentences_about(job: job_pb.Job, time_zone: tzinfo) -> list[str]:
     """Return one sentence about the job's reservation and one about its pending change, if it has them."""
     reservation, change, found = job.reservation, job.change, []
     if text := _RESERVATIONS.get(reservation.state):
-        name = f"job {job.job_id} (pickup at {moment_text(micros(job.spec.pickup_after), time_zone)})"
+        name = f"job {job.job_id} (pickup at {moment_text(micros(job.stops[0].after), time_zone)})"
         found.append(
             text.format(
                 courier=reservation.courier_id, job=name, next=moment_text(micros(reservation.next_time), time_zone)

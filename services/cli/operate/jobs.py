@@ -15,8 +15,17 @@ from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.times import micros, set_time, span, timestamp
 from dispatcher.explain.sentences import estimated_trip
-from dispatcher.market.job_model.loads import MOST_NUMBER
-from dispatcher.market.job_model.stops import is_estimated, is_expected, ready_us, stops_of
+from dispatcher.market.job_model.stops import (
+    DROPOFF_ID,
+    FIRST,
+    PICKUP_ID,
+    dropoff_of,
+    is_estimated,
+    is_expected,
+    ready_us,
+    route_of,
+    stop_text,
+)
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
@@ -83,8 +92,8 @@ def list_jobs(
             _lateness(job, now_us),
             job.client_id,
             job.courier_id,
-            job.spec.pickup.label,
-            job.spec.dropoff.label,
+            job.stops[FIRST].place.label,
+            dropoff_of(job).place.label,
         )
     print_table(table)
 
@@ -97,7 +106,7 @@ def show_job(
     limit: finding.Limit = 500,
     as_json: options.Json = False,
 ) -> None:
-    """Show what happened to a job, when, why and by whom."""
+    """Show the stops of a job, and what happened to it, when, why and by whom."""
     with server.client() as caller:
         job_id = finding.job_id_of(caller, job_id)
         job, history = caller.job(job_id), caller.history_of_job(job_id)
@@ -108,7 +117,8 @@ def show_job(
         courier = f", courier {job.courier_id}" if job.courier_id else ""
         typer.echo(f"Job {job.job_id}: {choice_text(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
         if job.number:
-            typer.echo(f"Number {job.number}{f', reference {job.spec.reference}' if job.spec.reference else ''}")
+            typer.echo(f"Number {job.number}{f', reference {job.reference}' if job.reference else ''}")
+        print_table(_stops_table(job))
         for sentence in (*_terms(job, time_zone), *sentences_about(job, time_zone)):
             typer.echo(sentence)
         if job.state == job_pb.JOB_STATE_QUEUED:
@@ -117,11 +127,22 @@ def show_job(
         finding.print_history(history, limit, time_zone)
 
 
+def _stops_table(job: job_pb.Job) -> Table:
+    table = Table("stop", "purpose", "state", "name", "address", box=None)
+    for stop in job.stops:
+        table.add_row(
+            str(stop.stop_id),
+            choice_text(job_pb.StopPurpose, stop.purpose),
+            choice_text(job_pb.StopState, stop.state),
+            stop.details.contact_name,
+            orders.label_of(stop.place),
+        )
+    return table
+
+
 def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
     """Yield a line for each stop with a window, an ordered stay or cash on delivery, and for estimates."""
-    stops = stops_of(job.spec)
-    names = ["Pickup", *(f"Stop {number}" for number in range(1, len(stops) - 1)), "Drop-off"]
-    for name, stop in zip(names, stops, strict=True):
+    for stop in route_of(job):
         terms = [
             stop.HasField("after") and f"from {moment_text(micros(stop.after), time_zone)}",
             stop.HasField("before") and f"by {moment_text(micros(stop.before), time_zone)}",
@@ -131,7 +152,7 @@ def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
             and f"{money.text(stop.collect_minor_units, job.fare.total.currency_code)} cash on delivery",
         ]
         if any(terms):
-            yield f"{name}: {', '.join(str(term) for term in terms if term)}"
+            yield f"{stop_text(stop).capitalize()}: {', '.join(str(term) for term in terms if term)}"
     if is_expected(job):
         source = "estimated" if is_estimated(job) else "reported"
         yield f"Goods ready: {moment_text(ready_us(job), time_zone)} ({source})"
@@ -142,7 +163,7 @@ def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
 def _state(job: job_pb.Job, time_zone: tzinfo) -> str:
     """Return the state of a job, with the pickup time if it is scheduled."""
     if job.state == job_pb.JOB_STATE_SCHEDULED:
-        return f"scheduled for {moment_text(micros(job.spec.pickup_after), time_zone)}"
+        return f"scheduled for {moment_text(micros(job.stops[FIRST].after), time_zone)}"
     return choice_text(job_pb.JobState, job.state)
 
 
@@ -174,7 +195,15 @@ Place = Annotated[
     str, typer.Option(metavar="PLACE", help="The right place: LATITUDE,LONGITUDE, or an address.", show_default=False)
 ]
 Number = Annotated[
-    int, typer.Option(min=1, max=MOST_NUMBER, help="Which of the stops between pickup and drop-off --stop corrects.")
+    int, typer.Option(min=1, max=DROPOFF_ID, help="Id of the stop that --stop corrects, as in `gig job show`.")
+]
+OtherPlace = Annotated[
+    str,
+    typer.Option(
+        metavar="PLACE",
+        help="With try_again or return, where the courier goes: LATITUDE,LONGITUDE, or an address.",
+        show_default="the place stays",
+    ),
 ]
 Label = Annotated[str, typer.Option(help="Name or address of the place.", show_default=False)]
 Amount = Annotated[
@@ -182,13 +211,15 @@ Amount = Annotated[
     typer.Option(help="In the market's currency, such as 12.50.", show_default="all that the client has paid"),
 ]
 Step = Annotated[
-    str, typer.Option(help="What the courier did: arrived, picked_up, arrived_at_dropoff, completed, failed, no_show.")
-]
-StopNumber = Annotated[
-    int,
+    str,
     typer.Option(
-        min=0, max=MOST_NUMBER, help="Number of a stop between pickup and drop-off.", show_default="the whole job"
+        help="What the courier did: arrived, picked_up, arrived_at_dropoff, completed, failed, no_show. "
+        "After a failed stop: try_again, return."
     ),
+]
+StopId = Annotated[
+    int,
+    typer.Option(min=0, max=DROPOFF_ID, help="Id of the stop, as in `gig job show`.", show_default="the whole job"),
 ]
 At = Annotated[
     datetime | None,
@@ -284,7 +315,7 @@ def retry(batch: Batch, delay: Delay = 0) -> None:
             job, time_zone = caller.job(result.id), caller.time_zone()
             if job.state == job_pb.JOB_STATE_SCHEDULED:
                 return f"placed again, and {_state(job, time_zone)}"
-            if job.spec.kind == types_pb.JOB_KIND_DELIVERY:
+            if job.kind == types_pb.JOB_KIND_DELIVERY:
                 return "queued again, and waits for a courier"
             until_us = micros(job.queue_time) + span(caller.policy().policy.jobs.max_wait)
             return f"queued again, and waits for a courier until at least {moment_text(until_us, time_zone)}"
@@ -303,33 +334,33 @@ def change_stop(
     label: Label = "",
     accept_late: AcceptLate = False,
 ) -> None:
-    """Correct the place of a stop. The fare never rises, and the pay never falls."""
-    options = {
-        "--pickup": (pickup, job_pb.STOP_KIND_PICKUP),
-        "--stop": (stop, job_pb.STOP_KIND_BETWEEN),
-        "--dropoff": (dropoff, job_pb.STOP_KIND_DROPOFF),
-    }
-    given = [(option, text, kind) for option, (text, kind) in options.items() if text]
+    """Correct the place of a stop. The fare never rises. A failed stop gets a second attempt at the new place."""
+    options = {"--pickup": (pickup, PICKUP_ID), "--stop": (stop, number), "--dropoff": (dropoff, DROPOFF_ID)}
+    given = [(option, text, stop_id) for option, (text, stop_id) in options.items() if text]
     if len(given) != 1:
         fail("set one of --pickup, --stop and --dropoff", USAGE)
-    option, text, kind = given[0]
-    change = operations_pb.StopChange(
-        stop=kind,
-        number=number if kind == job_pb.STOP_KIND_BETWEEN else 0,
-        place=place_of(text, option, label),
-        accept_late=accept_late,
-    )
+    option, text, stop_id = given[0]
+    change = operations_pb.StopChange(stop_id=stop_id, place=place_of(text, option, label), accept_late=accept_late)
     batch.intervene(transparency_pb.INTERVENTION_KIND_CHANGE_STOP, change=change)
 
 
 @job_app.command()
 @for_jobs
 def complete(
-    batch: Batch, step: Step = "completed", stop: StopNumber = 0, at: At = None, nobody_there: NobodyThere = False
+    batch: Batch,
+    step: Step = "completed",
+    stop: StopId = 0,
+    at: At = None,
+    nobody_there: NobodyThere = False,
+    place: OtherPlace = "",
+    label: Label = "",
 ) -> None:
     """Complete jobs or a stop for their couriers, or record another step. No code or proof is needed."""
     completion = operations_pb.Completion(
-        step=finding.value_of(courier_pb.ProgressStep, "--step", step), stop=stop, nobody_there=nobody_there
+        step=finding.value_of(courier_pb.ProgressStep, "--step", step),
+        stop=stop,
+        nobody_there=nobody_there,
+        place=place_of(place, "--place", label) if place else None,
     )
     if at is not None:
         with batch.server.client() as caller:

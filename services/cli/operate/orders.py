@@ -91,7 +91,7 @@ def place(
     elif isinstance(result, pb.Quote):
         typer.echo(f"The job would cost {_amount(result.fare.total)}.")
     else:
-        places = f"from {_label(result.spec.pickup)} to {_label(result.spec.dropoff)}"
+        places = f"from {label_of(result.stops[0].place)} to {label_of(result.stops[-1].place)}"
         typer.echo(f"Placed job {result.number} ({result.job_id}) {places}, for {_amount(result.fare.total)}.")
 
 
@@ -160,7 +160,7 @@ def _print(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
         table.add_row(
             str(row.row),
             row.spec.reference,
-            _label(row.spec.dropoff),
+            label_of(row.spec.dropoff),
             moment_text(micros(row.spec.pickup_after), zone) if row.spec.HasField("pickup_after") else "",
             _amount(row.fare) if row.HasField("fare") else "",
             str(row.number or ""),
@@ -185,7 +185,8 @@ def _print(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
         typer.echo("Correct these rows and import the file again. No row is placed twice.", err=True)
 
 
-def _label(place: types_pb.Place) -> str:
+def label_of(place: types_pb.Place) -> str:
+    """Return the name or address of a place, or else its position."""
     position = f"{place.position.latitude:.5f},{place.position.longitude:.5f}" if place.HasField("position") else ""
     return place.label or place.address or position
 

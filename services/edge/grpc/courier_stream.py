@@ -197,6 +197,12 @@ class CourierStream:
             self._refuse(message.number, errors.invalid([("number", text)]))
         elif (violations := invalid_status(message)) is not None:
             self._connection.refuse(message.number, violations)
+        elif message.progress.HasField("place") and (
+            (place := message.progress.place).address or not place.HasField("position")
+        ):
+            # A search would hold up all later messages of the stream.
+            text = "must have a position and no address on this stream: to send an address, call ReportProgress"
+            self._connection.refuse(message.number, errors.invalid([("progress.place", text)]))
         else:
             await self._connection.handle(message)
 

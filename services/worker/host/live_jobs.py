@@ -12,7 +12,7 @@ import numpy as np
 from dispatcher.core.times import micros
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
-from dispatcher.market.job_model.stops import NEVER
+from dispatcher.market.job_model.stops import FIRST, NEVER
 from geo.units import Ints, to_e7
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.memory import Memory
@@ -38,7 +38,7 @@ class Column(IntEnum):
 
 def row_of(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
     """Return the row of a job. A quote that was never accepted has NEVER as the time of its placement."""
-    pickup = job.spec.pickup.position
+    pickup = job.stops[FIRST].place.position
     return (
         job.state,
         due_us,

@@ -22,7 +22,6 @@ from dispatcher.languages.reasons import write_sentence
 from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
-from dispatcher.market.job_model.stops import FIRST, LAST
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -91,16 +90,9 @@ def _add_digits(amount: types_pb.Money, _recipient: Recipient) -> None:
 
 def _add_codes(job: job_pb.Job, recipient: Recipient) -> None:
     """Add the codes that people say to the courier at each stop. The log does not hold them."""
-    market = recipient.market
-    if market is None:
-        return
-    if code := queries.stop_code(market, job, FIRST):
-        job.pickup_code = code
-    if code := queries.stop_code(market, job, LAST):
-        job.dropoff_code = code
-    for number, record in enumerate(job.stops, 1):
-        if code := queries.stop_code(market, job, number):
-            record.code = code
+    if recipient.market is not None:
+        for stop in job.stops:
+            stop.code = queries.stop_code(recipient.market, job, stop)
 
 
 def _finish_job(job: job_pb.Job, recipient: Recipient) -> None:

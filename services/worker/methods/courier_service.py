@@ -12,7 +12,6 @@ from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model.stops import key_of
 from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.models import Profile
 from geo.units import Point
@@ -142,7 +141,7 @@ class CourierService:
         def view(market: Market) -> tuple[pb.Courier, list[Point]]:
             courier, seen = served.positions.courier_view(courier_id), served.positions.seen(courier_id)
             call.report(*(queries.job(market, job_id).client_id for job_id in courier.job_ids))
-            stops = [queries.visit(market, *key_of(stop)).point for stop in courier.plan]
+            stops = [queries.visit(market, stop).point for stop in courier.plan]
             return courier, (stops[:1] if seen is None else [(seen.latitude, seen.longitude)]) + stops
 
         courier, points = await served.read(view)

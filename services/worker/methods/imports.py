@@ -18,7 +18,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.validation import violations_of
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model.stops import places_of, point_of
+from dispatcher.market.job_model import stops
 from dispatcher.money.tariffs import usual_kind
 from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb
@@ -142,7 +142,7 @@ class Import:
     def _previewed(self, market: Market, command: Command) -> job_pb.Job:
         queries.check_open_jobs(market, command.request.client_id, self.new)
         job = self.served.preview(command)[0].job_placed.job
-        return job_pb.Job(spec=job.spec, fare=job.fare)
+        return job_pb.Job(stops=job.stops, fare=job.fare)
 
     async def _repeat(self, row: pb.ImportedRow, order: Order, job: job_pb.Job, setting: Setting) -> None:
         """Report the job that an order already has. Raise InvalidField if its reference now stands for another one."""
@@ -164,18 +164,25 @@ class Import:
         try:
             place = dropoff_of(order.cells)
             if place.address:
-                if place.address in (at.label for at in places_of(job.spec)):
+                if place.address in (stop.place.label for stop in stops.route_of(job)):
                     return False  # also if somebody has moved the job from the street to the door
                 await self.addresses.locate_imported("dropoff", place)
         except (InvalidField, WrongState):
             return False
-        point = point_of(place.position)
-        return all(one_great_circle_m(*point, *point_of(at.position)) > SAME_PLACE_M for at in places_of(job.spec))
+        point = stops.point_of(place.position)
+        return all(one_great_circle_m(*point, *other) > SAME_PLACE_M for other in stops.points_of(job))
 
 
 def _show(row: pb.ImportedRow, job: job_pb.Job) -> None:
+    """Add what people recognise a job by to its row."""
+    pickup, dropoff = job.stops[stops.FIRST], stops.dropoff_of(job)
     row.job_id, row.number = job.job_id, job.number
-    row.spec.CopyFrom(job.spec)
+    row.spec.pickup.CopyFrom(pickup.place)
+    row.spec.dropoff.CopyFrom(dropoff.place)
+    if pickup.HasField("after"):
+        row.spec.pickup_after.CopyFrom(pickup.after)
+    if dropoff.HasField("details"):
+        row.spec.content.dropoff.CopyFrom(dropoff.details)
     row.fare.CopyFrom(job.fare.total)
 
 

@@ -13,7 +13,7 @@ from dispatcher.explain.effects import effects
 from dispatcher.explain.narrator import Narrator
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
-from dispatcher.market.job_model.stops import places_of
+from dispatcher.market.job_model.stops import FIRST, route_of
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
@@ -61,14 +61,13 @@ def _matches(job: job_pb.Job, selection: pb.JobSelection, zones: ZoneSet) -> boo
 
 
 def _has_text(job: job_pb.Job, text: str) -> bool:
-    spec = job.spec
-    texts = (job.job_id, job.client_id, job.courier_id, spec.vendor_id, *(place.label for place in places_of(spec)))
+    texts = (job.job_id, job.client_id, job.courier_id, job.vendor_id, *(stop.place.label for stop in route_of(job)))
     return any(text in one.casefold() for one in texts)
 
 
 def _begins_in(job: job_pb.Job, name: str, zones: ZoneSet) -> bool:
     """Return whether the pickup of the job lies in the zone."""
-    at = job.spec.pickup.position
+    at = job.stops[FIRST].place.position
     return any(zone.name == name for zone in zones.at(at.latitude, at.longitude))
 
 

@@ -13,7 +13,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log import lookups, proof_files
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
-from dispatcher.market.job_model.stops import places_of, point_of
+from dispatcher.market.job_model.stops import points_of
 from dispatcher.market.rounds.availability import RESOLUTION, Availability
 from dispatcher.market.state.set_aside import SetAside
 from dispatcher.market.travel.roads import priced_profile
@@ -127,7 +127,7 @@ class JobService:
             expenses=queries.policy(market).expenses,
         )
         rule = queries.policy(market).jobs.nobody_there
-        if rule.follow_up and job.spec.kind == types_pb.JOB_KIND_DELIVERY:
+        if rule.follow_up and job.kind == types_pb.JOB_KIND_DELIVERY:
             quote.nobody_there.CopyFrom(rule)
         return job_service_pb.QuoteJobResponse(quote=quote)
 
@@ -150,8 +150,7 @@ class JobService:
     async def get_job_route(self, call: Call[job_service_pb.GetJobRouteRequest]) -> job_service_pb.GetJobRouteResponse:
         job, routes = await self._served.job(call.request.job_id), self._served.routes
         call.authorize(job.client_id)
-        points = [point_of(place.position) for place in places_of(job.spec)]
-        legs = await routes.legs_through(points, priced_profile(routes.roads, job.spec))
+        legs = await routes.legs_through(points_of(job), priced_profile(routes.roads, job))
         return job_service_pb.GetJobRouteResponse(legs=legs)
 
     async def get_tracking_link(
@@ -247,4 +246,4 @@ class JobService:
 
 def _parties(job: job_pb.Job) -> dict[str, str]:
     """Return the people of a job by role."""
-    return {CLIENT: job.client_id, COURIER: job.courier_id, VENDOR: job.spec.vendor_id}
+    return {CLIENT: job.client_id, COURIER: job.courier_id, VENDOR: job.vendor_id}

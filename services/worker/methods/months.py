@@ -87,7 +87,7 @@ def _period(served: ServedMarket, row: asyncpg.Record) -> pb.Period:
 def _line(served: ServedMarket, row: asyncpg.Record) -> pb.MonthLine:
     job = job_pb.Job.FromString(row["job"] or b"")
     # A courier sees the client's reference only while they do the job.
-    of_job = job.spec.reference if row["account"] == types_pb.ACCOUNT_CLIENT else ""
+    of_job = job.reference if row["account"] == types_pb.ACCOUNT_CLIENT else ""
     return pb.MonthLine(
         person_id=row["person_id"],
         display_name=queries.profile(served.market, row["person_id"]).display_name,

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
+from typing import Any
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied, value_name
@@ -14,6 +15,7 @@ from dispatcher.core.times import HOUR_US, micros
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import last_handover, part_of_courier
+from dispatcher.market.job_model.stops import FIRST, route_of
 from dispatcher.market.state.couriers import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.money.ledger import WORKERS
 from dispatcher.money.tariffs import saturated
@@ -74,7 +76,7 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
 def part_handed_over(event: events_pb.Event) -> job_pb.Job:
     """Return the part of a job that ends with a ``job_handed_over`` event. It stays picked up, and has an end time."""
     job = copied(event.job_handed_over.job)
-    job.stops[last_handover(job) - 1].ClearField("handover_time")
+    route_of(job)[last_handover(job)].ClearField("handover_time")
     part = part_of_courier(job)
     part.trip_distance_metres = event.job_handed_over.distance_metres
     part.end_time.CopyFrom(event.time)
@@ -87,17 +89,24 @@ def phases_of(job: job_pb.Job) -> dict[int, timedelta]:
 
     If the job has no arrival time, the courier arrived at the time of the pickup.
     """
-    moments = [
-        getattr(job, name).ToDatetime() if job.HasField(name) else None
-        for name in ("assign_time", "arrive_time", "pickup_time", "end_time")
-    ]
-    accepted, arrived, picked_up, ended = moments
+    accepted, arrived, picked_up, ended = (time and time.ToDatetime() for time in _times(job).values())
     if accepted is None:
         return {}
     last = ended or picked_up or arrived or accepted
     arrived = arrived or picked_up or last
     picked_up = picked_up or last
     return {TO_PICKUP: arrived - accepted, AT_PICKUP: picked_up - arrived, WITH_JOB: last - picked_up}
+
+
+def _times(job: job_pb.Job) -> dict[str, Any]:
+    """Return the timestamps of a job in order, by their names in StatementTask. Absent ones are None."""
+    fields: dict[str, tuple[Any, str]] = {
+        "accept_time": (job, "assign_time"),
+        "arrive_time": (job.stops[FIRST], "arrive_time"),
+        "pickup_time": (job.stops[FIRST], "end_time"),
+        "end_time": (job, "end_time"),
+    }
+    return {name: getattr(of, field) if of.HasField(field) else None for name, (of, field) in fields.items()}
 
 
 def statement_line(line: PayLine) -> pb.StatementLine:
@@ -151,15 +160,8 @@ def _job_task(job: job_pb.Job, earned: int) -> pb.StatementTask:
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
         earned_minor_units=saturated(earned),
+        **_times(job),
     )
-    for name, moment in (
-        ("accept_time", "assign_time"),
-        ("arrive_time", "arrive_time"),
-        ("pickup_time", "pickup_time"),
-        ("end_time", "end_time"),
-    ):
-        if job.HasField(moment):
-            getattr(task, name).CopyFrom(getattr(job, moment))
     if job.HasField("money"):
         task.money.CopyFrom(job.money)
     return task

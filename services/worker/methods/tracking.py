@@ -12,7 +12,7 @@ from dispatcher.core.times import DAY_US, known_end_us, micros, set_time, timest
 from dispatcher.explain.privacy import to_the_minute
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import LAST
+from dispatcher.market.job_model.stops import LAST, RETURN, dropoff_of, open_stops
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import tracking_pb2 as pb
@@ -66,24 +66,30 @@ class Tracker:
         now_us = self._served.clock.now()
         shown = pb.Tracking(
             state=lifecycle.QUEUED if job.state == lifecycle.OFFERED else job.state,
-            kind=job.spec.kind,
+            kind=job.kind,
             number=job.number,
             client_name=queries.profile(market, job.client_id).display_name,
             time=timestamp(now_us),
             time_zone=queries.policy(market).time_zone,
         )
-        if job.follow_up.kind == job_pb.FOLLOW_UP_KIND_RETURN:  # the job's drop-off is now its pickup
-            shown.state = lifecycle.FAILED
-            return shown
-        shown.dropoff.CopyFrom(job.spec.dropoff)
+        stop = dropoff_of(job)
+        is_last = stop.stop_id == job.stops[LAST].stop_id
         if job.state in lifecycle.TERMINAL:
             shown.end_time.CopyFrom(job.end_time)
+        if stop.purpose == RETURN or (stop.state == job_pb.STOP_STATE_FAILED and not is_last):
+            shown.state = lifecycle.FAILED
             return shown
-        shown.dropoff_code = queries.stop_code(market, job, LAST)
+        shown.dropoff.CopyFrom(stop.place)
+        if stop.state == job_pb.STOP_STATE_SERVED:  # the job may go on to other doors
+            shown.state = lifecycle.COMPLETED
+            shown.end_time.CopyFrom(stop.end_time)
+        if shown.HasField("end_time"):
+            return shown
+        shown.dropoff_code = queries.stop_code(market, job, stop)
         held = self._courier_views.of([job.job_id]).get(job.job_id)
         if held is not None:
             shown.courier.CopyFrom(queries.courier_for_recipient(job, held.courier))
-        _add_times(shown, job, None if held is None else held.courier, now_us)
+        _add_times(shown, job, 0 if held is None else _eta_us(job, stop, held.courier), now_us)
         return shown
 
 
@@ -104,11 +110,17 @@ def _is_accepted(market: Market, command: commands.Command, now_us: int) -> bool
         return False
 
 
-def _add_times(shown: pb.Tracking, job: job_pb.Job, courier: job_pb.JobCourier | None, now_us: int) -> None:
+def _eta_us(job: job_pb.Job, stop: job_pb.JobStop, courier: job_pb.JobCourier) -> int:
+    """Return when the courier is expected at an open stop after the pickup, or 0 if that is unknown."""
+    times = reversed([*courier.expected_stop_times, courier.expected_dropoff_time])
+    return next((micros(time) for one, time in zip(reversed(open_stops(job)), times, strict=False) if one == stop), 0)
+
+
+def _add_times(shown: pb.Tracking, job: job_pb.Job, eta_us: int, now_us: int) -> None:
     """Add the courier's ETA, or else the estimate of the order while that lies ahead, and the range around it."""
     arrival, median_us, share = job.arrival, micros(job.arrival.median_time), 1.0
-    if courier is not None and courier.HasField("expected_dropoff_time"):
-        expected_us = max(micros(courier.expected_dropoff_time), now_us)
+    if eta_us:
+        expected_us = max(eta_us, now_us)
         # The range of the order shrinks with the share of its time that is left.
         share = min((expected_us - now_us) / max(median_us - max(micros(job.place_time), micros(job.queue_time)), 1), 1)
     elif median_us > now_us:

@@ -173,7 +173,7 @@ async def _dropoffs(pool: asyncpg.Pool, market_id: str, courier_id: str) -> dict
     dropoffs = {}
     async for row in _rows(pool, "jobs_of_person", market_id, courier_id):
         job = job_pb.Job.FromString(row["body"])
-        dropoffs[job.job_id] = job.spec.dropoff.position.latitude, job.spec.dropoff.position.longitude
+        dropoffs[job.job_id] = job.stops[-1].place.position.latitude, job.stops[-1].place.position.longitude
     return dropoffs
 
 

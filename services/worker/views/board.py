@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Iterator, Mapping
+from typing import Any
 
 import numpy as np
 
@@ -13,6 +14,7 @@ from dispatcher.core.times import DAY_US, micros, span
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import FIRST, route_of
 from geo.travel.models import great_circle_m
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -39,7 +41,9 @@ STATES: Mapping[pb.JobGroupKind, frozenset[int]] = {
 EVERY_S, MAX_EVERY_S, MAX_SHARE = 1.0, 5.0, 1 / 100
 _JOB_FIELDS = frozenset(
     {"job_id", "number", "state", "sequence", "client_id", "courier_id", "place_time", "promise_time", "end_time"}
+    | {"kind", "reference", "outcome"}
 )
+_STOP_FIELDS = frozenset({"stop_id", "purpose", "state", "place", "after", "before", "first_attempt_id"})
 
 
 class Board:
@@ -124,15 +128,11 @@ def groups_of(rows: Ints, now_us: int) -> Iterator[tuple[pb.JobGroupKind, Ints]]
 
 def _summary(job: job_pb.Job) -> job_pb.Job:
     """Return the fields of a job that lists and maps show."""
-    summary = job_pb.Job(**{field.name: value for field, value in job.ListFields() if field.name in _JOB_FIELDS})
-    spec, whole = summary.spec, job.spec
-    spec.kind, spec.reference = whole.kind, whole.reference
-    spec.pickup.CopyFrom(whole.pickup)
-    spec.dropoff.CopyFrom(whole.dropoff)
-    spec.stops.extend(job_pb.Stop(place=stop.place) for stop in whole.stops)
-    if whole.HasField("pickup_after"):
-        spec.pickup_after.CopyFrom(whole.pickup_after)
-    return summary
+    return job_pb.Job(**_fields(job, _JOB_FIELDS), stops=[_fields(stop, _STOP_FIELDS) for stop in route_of(job)])
+
+
+def _fields(message: job_pb.Job | job_pb.JobStop, names: frozenset[str]) -> dict[str, Any]:
+    return {field.name: value for field, value in message.ListFields() if field.name in names}
 
 
 # --- Candidates
@@ -157,7 +157,7 @@ async def list_candidates(served: ServedMarket, call: Call[pb.ListCandidatesRequ
 
 def _nearest(served: ServedMarket, job: job_pb.Job) -> list[str]:
     """Return the couriers online who are nearest to the pickup in a straight line, except the one who has the job."""
-    online, pickup = queries.online_couriers(served.market), job.spec.pickup.position
+    online, pickup = queries.online_couriers(served.market), job.stops[FIRST].place.position
     latitude, longitude = map(from_e7_array, served.positions.index.positions_e7(online))
     metres = great_circle_m(latitude, longitude, np.array([pickup.latitude]), np.array([pickup.longitude]))
     nearest = queries.courier_ids(served.market, online[np.argsort(metres, kind="stable")[: CANDIDATES + 1]])

@@ -10,8 +10,16 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 def test_a_short_name_leaves_out_the_name_of_the_enum() -> None:
-    assert value_name(job_pb.StopKind, job_pb.STOP_KIND_PICKUP) == "pickup"
-    assert value_names(job_pb.StopKind) == {0: "unspecified", 1: "pickup", 2: "dropoff", 3: "between"}
+    assert value_name(job_pb.StopPurpose, job_pb.STOP_PURPOSE_PICKUP) == "pickup"
+    assert value_names(job_pb.StopPurpose) == {
+        0: "unspecified",
+        1: "pickup",
+        2: "dropoff",
+        3: "between",
+        4: "second_attempt",
+        5: "return",
+        6: "handover",
+    }
 
 
 @pytest.mark.parametrize("enum", [job_pb.JobState, policy_pb.StandingLevel, policy_pb.ExclusionCause])

@@ -11,6 +11,7 @@ import pytest
 from google.protobuf.descriptor import FieldDescriptor
 
 from dispatcher.core.commands import Command
+from dispatcher.core.messages import contained
 from dispatcher.explain.effects import effects
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import SENTENCES, entry_of
@@ -28,7 +29,7 @@ from tests.support.translations import ENGLISH_WORDS
 
 FRENCH, GERMAN = CATALOGUE.language("fr"), CATALOGUE.language("de")
 # Fields whose values must fit the rest of their event.
-FIXED = {"currency_code": "EUR", "number": 0}
+FIXED = {"currency_code": "EUR", "number": 0, "stop_id": 1}
 # The enums that real events leave out.
 OPTIONAL = {"stop", "follow_up", "fault"}
 
@@ -61,6 +62,12 @@ def events_of(kind: str, count: int = 20) -> Iterator[events_pb.Event]:
     for _ in range(count):
         event = events_pb.Event(**{kind: {}})
         fill(getattr(event, kind), draw)
+        for job in contained(event, job_pb.Job):
+            job.stops.add(stop_id=1)  # no job is without stops
+        if kind == "stop_changed":
+            body = event.stop_changed
+            body.stop_id = body.stop_id if body.follow_up else draw.randint(0, 1)
+            body.by = draw.choice([job_pb.ACTOR_COURIER, job_pb.ACTOR_OPERATOR, job_pb.ACTOR_RULE])
         yield event
 
 

@@ -28,12 +28,12 @@ def test_a_couriers_copy_of_a_job_contains_neither_client_nor_address() -> None:
     bench = Bench()
     bench.place(pickup=(40.7512345, -73.9812345))
     job = bench.job()
-    job.spec.pickup.label = "Ann's, third floor"
+    job.stops[0].place.label = "Ann's, third floor"
     copy = job_for_courier(job)
-    assert (copy.client_id, copy.spec.pickup.label) == ("", "")
-    assert (copy.spec.pickup.position.latitude, copy.spec.pickup.position.longitude) == (40.751, -73.981)
+    assert (copy.client_id, copy.stops[0].place.label) == ("", "")
+    assert (copy.stops[0].place.position.latitude, copy.stops[0].place.position.longitude) == (40.751, -73.981)
     assert copy.fare == job.fare
-    assert job.spec.pickup.label == "Ann's, third floor"
+    assert job.stops[0].place.label == "Ann's, third floor"
 
 
 def test_an_offer_contains_the_costs_of_other_couriers_but_not_their_ids() -> None:
@@ -68,7 +68,13 @@ def shown(bench: Bench, courier_id: str) -> bool:
     """Return whether a message to a courier shows the content of the job."""
     job = copied(bench.job())
     redact_job_for_courier(job, courier_id)
-    return job.spec.content == CONTENT
+    return has_content(job)
+
+
+def has_content(job: job_pb2.Job) -> bool:
+    found = job_pb2.JobContent(items=job.items, dropoff=job.stops[-1].details)
+    assert found in (CONTENT, job_pb2.JobContent(dropoff={}))
+    return found == CONTENT
 
 
 def test_only_the_courier_who_has_accepted_a_job_sees_its_content_until_the_job_ends() -> None:
@@ -85,7 +91,7 @@ def test_only_the_courier_who_has_accepted_a_job_sees_its_content_until_the_job_
     assert shown(bench, "bo")
     bench.progress("COMPLETED")
     assert not shown(bench, "bo")
-    assert not job_for_courier(bench.job()).spec.HasField("content")
+    assert not has_content(job_for_courier(bench.job()))
 
 
 @pytest.mark.parametrize("private", [b"Aspirin", b"call-1", b"third floor"])

@@ -241,8 +241,8 @@ async def test_log_and_tables_are_rewritten_in_stages_and_a_restart_works(stored
     ended = [job_pb2.Job.FromString(row["body"]) for row in rows if row["sequence"] <= boundary]
     assert ended
     for job in ended:
-        assert not job.spec.pickup.label
-        assert round(job.spec.pickup.position.latitude * 1e7) % 10**5 == 0
+        assert not job.stops[0].place.label
+        assert round(job.stops[0].place.position.latitude * 1e7) % 10**5 == 0
 
 
 async def test_events_are_rewritten_once_and_only_as_the_policy_says(stored, log) -> None:

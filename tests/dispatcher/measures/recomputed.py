@@ -177,7 +177,7 @@ class Day:
 
 def half(job: job_pb.Job, centre: float) -> str:
     """Return the zone class of a pickup, "north" or "south" of the latitude ``centre``, by the centre of its cell."""
-    position = job.spec.pickup.position
+    position = job.stops[0].place.position
     latitude, _ = h3.cell_to_latlng(h3.latlng_to_cell(position.latitude, position.longitude, 9))
     return "north" if latitude >= centre else "south"
 

@@ -12,6 +12,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import queries
+from dispatcher.market.job_model.orders import fill_order
 from dispatcher.money import cancellation, ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -113,10 +114,10 @@ def test_a_job_that_returns_to_the_queue_has_no_announced_pickup() -> None:
 def test_without_an_announced_pickup_the_expected_time_counts_until_the_arrival() -> None:
     """Jobs that were accepted in earlier versions have no announced pickup time."""
     rules, now = policy.load("plain").jobs, START + 3600 * SECOND
-    job = job_pb2.Job(state=job_pb2.JOB_STATE_ASSIGNED, assign_time=timestamp(START))
+    job = fill_order(job_pb2.Job(state=job_pb2.JOB_STATE_ASSIGNED, assign_time=timestamp(START)), job_pb2.JobSpec())
     assert cancellation.client_cancels(job, START, rules, now).fault == job_pb2.FAULT_PLATFORM
     assert cancellation.client_cancels(job, now, rules, now).fault == job_pb2.FAULT_CLIENT
-    job.arrive_time.CopyFrom(timestamp(now))
+    job.stops[0].arrive_time.CopyFrom(timestamp(now))
     assert cancellation.client_cancels(job, START, rules, now).fault == job_pb2.FAULT_CLIENT
 
 
@@ -174,7 +175,7 @@ ROWS = st.lists(
 def test_the_matching_row_with_the_most_conditions_applies_and_the_first_of_equals(
     rows, kind, by, fault, state
 ) -> None:
-    job = job_pb2.Job(state=state, spec=job_pb2.JobSpec(kind=kind))
+    job = job_pb2.Job(state=state, kind=kind)
     fitting = []
     for row in rows:
         wanted = [(row.kind, kind), (row.by, by), (row.fault, fault), (row.state, state)]

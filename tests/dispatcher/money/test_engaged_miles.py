@@ -12,11 +12,11 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import SimulatedPositions
-from dispatcher.market.job_model.stops import key_of, places_of
+from dispatcher.market.job_model.stops import stop_of
 from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
-from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
+from gig.v1.job_pb2 import STOP_PURPOSE_PICKUP as PICKUP
 from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.support.kit import Bench, LatLng
 
@@ -65,20 +65,20 @@ class Driving:
 
     def next_stop(self, place: int = 0) -> LatLng:
         stop = queries.courier(self.bench.market, "bo").plan[place]
-        position = places_of(self.bench.job(stop.job_id).spec)[key_of(stop).number].position
+        position = stop_of(self.bench.job(stop.job_id), stop.stop_id).place.position
         return position.latitude, position.longitude
 
     def reach_next_stop(self, place: int = 0) -> None:
         """Make the next stop, or the one at another place of the plan."""
         stop = queries.courier(self.bench.market, "bo").plan[place]
         self.drive(self.next_stop(place))
-        self.bench.progress("PICKED_UP" if stop.kind == PICKUP else "COMPLETED", stop.job_id)
+        self.bench.progress("PICKED_UP" if stop.purpose == PICKUP else "COMPLETED", stop.job_id)
 
     def reach_any_stop(self, choice: int) -> None:
         """Make one of the stops that are possible now, whatever the plan says."""
         plan = queries.courier(self.bench.market, "bo").plan
-        pickups = {stop.job_id for stop in plan if stop.kind == PICKUP}
-        possible = [place for place, stop in enumerate(plan) if stop.kind == PICKUP or stop.job_id not in pickups]
+        pickups = {stop.job_id for stop in plan if stop.purpose == PICKUP}
+        possible = [place for place, stop in enumerate(plan) if stop.purpose == PICKUP or stop.job_id not in pickups]
         if possible:
             self.reach_next_stop(possible[choice % len(possible)])
 
@@ -145,7 +145,7 @@ def test_the_way_to_a_kitchen_counts_if_one_of_its_clients_cancels() -> None:
     driving.bench.place("second", client_id="cy", dropoff=EAST, **meal)
     driving.accept()
     (first, second, *_) = queries.courier(driving.bench.market, "bo").plan
-    assert (first.kind, second.kind) == (PICKUP, PICKUP)
+    assert (first.purpose, second.purpose) == (PICKUP, PICKUP)
     client_id = driving.bench.job(first.job_id).client_id
     driving.bench.do(Command(CancelJobRequest(job_id=first.job_id, client_id=client_id)))
     assert driving.finish() == pytest.approx(driving.metres, abs=5)

@@ -280,7 +280,7 @@ def test_couriers_who_will_soon_be_free_count_where_their_plan_ends() -> None:
     bench.round()
     bench.answer(bench.job().offer_id)
     surge(bench)
-    end = cell_at(bench.job().spec.dropoff.position.latitude, bench.job().spec.dropoff.position.longitude, 8)
+    end = cell_at(bench.job().stops[-1].place.position.latitude, bench.job().stops[-1].place.position.longitude, 8)
     body = bench.log[-1].surge_updated
     cells = np.cumsum(np.array(body.cell_deltas, np.int64)).tolist()
     assert body.supply[cells.index(end)] == 1

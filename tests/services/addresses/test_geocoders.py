@@ -76,7 +76,7 @@ async def test_each_geocoder_searches_names_positions_and_locates_orders(rider, 
         assert (found.place.position.latitude, found.place.position.longitude) == (42.502, 1.501)
         assert "2345" not in str(asked[0])
         assert await rider.reverse_geocode(ALDOSA) == found
-        assert (await rider.place(ride("5 C/ Major, Aldosa, Andorra", BIXES))).spec.pickup == found.place
+        assert (await rider.place(ride("5 C/ Major, Aldosa, Andorra", BIXES))).stops[0].place == found.place
         with pytest.raises(InvalidRequest, match="no clear match"):
             await rider.place(ride("Carrer Major 6, Aldosa", BIXES))
     assert {url.path for url in asked} == {*RESPONSES[kind]}

@@ -35,18 +35,18 @@ def point(place: Place) -> tuple[float, float]:
 async def test_orders_stops_changes_corrections_and_series_take_addresses(rider, market) -> None:
     both = Place(position={"latitude": 42.51, "longitude": 1.5}, address="Not on the map")
     job = await rider.place(ride(HOUSE, Place(address=HOSPITAL, label="Work"), stops=["Hauptstr 12", both]))
-    assert (point(job.spec.pickup), job.spec.pickup.label) == (beside(ALDOSA, 0.2, 2), "Carrer Major 7, Aldosa")
-    assert (point(job.spec.dropoff), job.spec.dropoff.label) == (beside(ALDOSA, -4, 4), "Work")
-    assert [stop.place.label for stop in job.spec.stops] == ["Hauptstraße 12, Aldosa", "Not on the map"]
+    assert (point(job.stops[0].place), job.stops[0].place.label) == (beside(ALDOSA, 0.2, 2), "Carrer Major 7, Aldosa")
+    assert (point(job.stops[-1].place), job.stops[-1].place.label) == (beside(ALDOSA, -4, 4), "Work")
+    assert [stop.place.label for stop in job.stops[1:-1]] == ["Hauptstraße 12, Aldosa", "Not on the map"]
     change = await rider.quote_change(job, dropoff="Carrer Major 5, Bixes")
-    assert point(change.spec.dropoff) == beside(BIXES, 0.2, 1)
-    correction = {"stop": "STOP_KIND_PICKUP", "place": {"address": "Carrer Major 7a"}}
+    assert point(change.stops[-1].place) == beside(BIXES, 0.2, 1)
+    correction = {"stop_id": job.stops[0].stop_id, "place": {"address": "Carrer Major 7a"}}
     corrected = await intervene(market.operations, "CHANGE_STOP", job.job_id, change=correction)
-    assert point(corrected.job.spec.pickup) == beside(ALDOSA, 0.2, 3)
+    assert point(corrected.job.stops[0].place) == beside(ALDOSA, 0.2, 3)
     first = datetime.fromtimestamp(market.clock.now() // 1_000_000, UTC) + timedelta(days=2)
     daily = Recurrence(rule="FREQ=DAILY", time_zone="UTC")
     series = await rider.create_series(ride(HOUSE, HOSPITAL, pickup_after=first), daily)
-    assert series.spec.pickup == job.spec.pickup
+    assert series.spec.pickup == job.stops[0].place
     logged = [place for event in await market.log() for place in contained(event, Place)]
     assert logged
     assert all(place.HasField("position") and not place.address for place in logged)
@@ -59,7 +59,7 @@ async def test_an_unclear_address_is_refused_with_its_field_and_candidates_that_
     houses = refused.value.candidates[:2]
     assert "{} ({:.5f},{:.5f})".format(houses[0].label, *point(houses[0])) in str(refused.value)
     assert {*map(point, houses)} == {beside(ALDOSA, 0.2, 1), beside(BIXES, 0.2, 1)}
-    assert (await rider.place(ride(houses[0].label, houses[1]))).spec.pickup == houses[0]
+    assert (await rider.place(ride(houses[0].label, houses[1]))).stops[0].place == houses[0]
 
 
 @pytest.mark.parametrize(

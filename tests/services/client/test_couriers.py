@@ -162,9 +162,9 @@ async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider
     async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as first:
         job = await rider.job(await accepted_job(market, rider, first, first.events(), order))
         for _ in range(served_market.MAX_PER_MINUTE):
-            await first.pick_up(job, f"{(int(job.pickup_code) + 1) % 10**6:06d}")
+            await first.pick_up(job, f"{(int(job.stops[0].code) + 1) % 10**6:06d}")
         picked_up_us = market.clock.now()
-        await first.pick_up(job, job.pickup_code)
+        await first.pick_up(job, job.stops[0].code)
         assert await first.add_proof(job, "photo", PHOTO) is None
         await first.complete(job)
         await first.go_offline()
@@ -176,7 +176,7 @@ async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider
         await second.flush()
         assert (await second.state()).courier.state == courier_pb.COURIER_STATE_OFFLINE
     done = await rider.job(job)
-    assert (done.state, micros(done.pickup_time)) == (job_pb.JOB_STATE_COMPLETED, picked_up_us)
+    assert (done.state, micros(done.stops[0].end_time)) == (job_pb.JOB_STATE_COMPLETED, picked_up_us)
 
 
 async def test_a_refusal_that_is_lost_for_long_still_reaches_the_app(market, wire, tmp_path, monkeypatch) -> None:
@@ -203,8 +203,8 @@ async def test_a_refused_report_can_be_sent_again_with_its_time(market, rider, c
     await courier.pick_up(job)
     refused = await next_of(events, Refused)
     market.clock.wait(60)
-    await courier.resend(refused, job.pickup_code)
-    assert micros((await next_of(events, Job, state=job_pb.JOB_STATE_PICKED_UP)).pickup_time) == picked_up_us
+    await courier.resend(refused, job.stops[0].code)
+    assert micros((await next_of(events, Job, state=job_pb.JOB_STATE_PICKED_UP)).stops[0].end_time) == picked_up_us
 
 
 async def test_messages_of_a_short_program_arrive(market, wire) -> None:
@@ -286,7 +286,7 @@ async def test_goods_return_to_the_shop_when_nobody_is_at_the_door(market, rider
         await report(job)
     await courier.flush()
     ended = await rider.job(job)
-    assert (ended.state, ended.follow_up.returned) == (job_pb.JOB_STATE_FAILED, True)
+    assert (ended.state, ended.outcome) == (job_pb.JOB_STATE_FAILED, job_pb.JOB_OUTCOME_RETURNED)
     assert ended.money.fare_minor_units == job.fare.total.minor_units + ended.follow_up.fare_minor_units
     assert (await courier.statement(job=job)).total.minor_units > job.pay.total.minor_units
 

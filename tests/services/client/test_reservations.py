@@ -63,7 +63,7 @@ async def ride_for_tomorrow(market: HandMarket, rider: AsyncRiderClient) -> Job:
 
 async def until_pickup(market: HandMarket, job: Job, left_s: float) -> None:
     """Let time pass until so many seconds before the pickup."""
-    await market.pass_((micros(job.spec.pickup_after) - market.clock.now()) / SECOND - left_s)
+    await market.pass_((micros(job.stops[0].after) - market.clock.now()) / SECOND - left_s)
 
 
 async def test_a_ride_for_tomorrow_is_promised_to_a_driver_who_confirms(market, rider, driver) -> None:
@@ -113,7 +113,7 @@ async def test_a_driver_gets_only_rides_that_end_in_time_and_can_give_the_reserv
     short = await rider.place(ride(HERE, (40.7505, -73.9805)))
     await market.round()
     offer = await next_of(events, Offer)
-    assert offer.reserved_pickup_time == reserved.spec.pickup_after
+    assert offer.reserved_pickup_time == reserved.stops[0].after
     await bo.accept(offer)
     await bo.pick_up(short)
 
@@ -148,4 +148,4 @@ async def test_a_ride_goes_to_somebody_else_in_time_if_its_driver_does_not_confi
     await cy.accept(await next_of(offers, Offer))
     await cy.flush()
     assert (await rider.job(job)).courier_id == "cy"
-    assert market.clock.now() < micros(job.spec.pickup_after)
+    assert market.clock.now() < micros(job.stops[0].after)

@@ -33,7 +33,7 @@ async def test_a_school_run_repeats_until_its_client_ends_it(market, rider) -> N
     (running,) = await rider.series()
     assert running.next_times[0].ToDatetime(UTC).astimezone(NEW_YORK).date() > third.date()
     placed = [job async for job in rider.jobs() if job.series_id == series.series_id]
-    days = {job.spec.pickup_after.ToDatetime(UTC).astimezone(NEW_YORK).date() for job in placed}
+    days = {job.stops[0].after.ToDatetime(UTC).astimezone(NEW_YORK).date() for job in placed}
     assert days == {first.date(), first.date() + timedelta(days=1)}
     cancelled = await rider.cancel(placed[0], "a day at home")
     assert cancelled.state == job_pb2.JOB_STATE_CANCELLED
@@ -55,8 +55,8 @@ async def test_a_bakery_delivers_to_three_shops_each_morning(market, rider) -> N
     await market.pass_(DAY)
     await market.pass_(DAY)
     jobs = [job async for job in rider.jobs()]
-    assert [len(job.spec.stops) for job in jobs] == [2, 2]
-    windows = {job.spec.dropoff_before.ToDatetime(UTC) - job.spec.pickup_after.ToDatetime(UTC) for job in jobs}
+    assert [len(job.stops[1:-1]) for job in jobs] == [2, 2]
+    windows = {job.stops[-1].before.ToDatetime(UTC) - job.stops[0].after.ToDatetime(UTC) for job in jobs}
     assert windows == {timedelta(hours=2)}
 
 

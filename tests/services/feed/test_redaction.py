@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from dispatcher.market.job_model.orders import fill_order
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -20,7 +21,7 @@ def placed() -> events_pb.Event:
     content = job_pb.JobContent(items=[job_pb.Item(title="Aspirin")])
     spec = job_pb.JobSpec(pickup=place("Ann's flat"), dropoff=place("12 Elm Street"), content=content)
     surge = job_pb.JobSurge(multiplier_percent=120, cell="8a2a1072b59ffff")
-    job = job_pb.Job(job_id="job", client_id="ann", spec=spec, surge=surge)
+    job = fill_order(job_pb.Job(job_id="job", client_id="ann", surge=surge), spec)
     request = events_pb.Request(subject_id="ann", call_key=b"key")
     return events_pb.Event(sequence=9, request=request, job_placed=events_pb.JobPlaced(job=job))
 
@@ -36,7 +37,7 @@ def test_texts_of_people_requests_and_small_cells_are_removed() -> None:
 @pytest.mark.parametrize(("decimals", "latitude"), [(0, 41.0), (2, 40.71), (7, 40.71234)])
 def test_positions_keep_as_many_decimals_as_the_policy_says(decimals: int, latitude: float) -> None:
     job = FeedRedaction(SECRET, decimals).redact(placed()).job_placed.job
-    assert job.spec.pickup.position.latitude == pytest.approx(latitude)
+    assert job.stops[0].place.position.latitude == pytest.approx(latitude)
 
 
 def test_the_positions_of_couriers_are_rounded_or_removed() -> None:

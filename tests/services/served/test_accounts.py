@@ -32,7 +32,7 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         await market.round()
         await bo.accept((await bo.offer()).offer_id)
         (job,) = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).jobs
-        assert [(due.kind, due.amount.minor_units) for due in job.cash] == [(job_pb2.STOP_KIND_DROPOFF, 100)]
+        assert [(due.purpose, due.amount.minor_units) for due in job.cash] == [(job_pb2.STOP_PURPOSE_DROPOFF, 100)]
         for step in ("PICKED_UP", "COMPLETED"):
             await bo.report(job_id, step)
         bo.cut()

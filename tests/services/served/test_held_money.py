@@ -103,7 +103,7 @@ async def test_the_client_refunds_a_toll_and_the_statement_shows_it(pool, postgr
         for _ in range(2):
             (expense,) = (await market.pay.AddExpense(toll)).job.expenses
         await market.pass_(240)
-        door = placed.spec.dropoff.position
+        door = placed.stops[-1].place.position
         await bo.done(locations=courier_pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
         await bo.report(placed.job_id, "COMPLETED")
         job = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job

@@ -60,7 +60,7 @@ async def test_after_a_handover_each_courier_sees_only_their_own_part(served) ->
             )
         seen = await bo.until(lambda message: message.HasField("courier") and not message.courier.job_ids)
         assert "second-cy" not in str(seen)
-        assert (await cy.job("PICKED_UP")).stops[0].HasField("handover_time")
+        assert (await cy.job("PICKED_UP")).stops[1].HasField("handover_time")
         shown = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
         assert (shown.courier_id, shown.HasField("courier")) == ("second-cy", True)
         await intervene(market.operations, "COMPLETE_JOB", job_id)

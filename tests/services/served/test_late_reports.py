@@ -158,7 +158,9 @@ async def test_a_late_step_is_corrected_by_the_clock_of_the_phone_that_reports_i
         occurred_time=timestamp(arrived_us - second_s * SECOND),
     )
     await dee.done(progress=arrival)
-    assert micros((await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.arrive_time) == arrived_us
+    assert (
+        micros((await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.stops[0].arrive_time) == arrived_us
+    )
     offsets.append(
         (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="dee"))).courier.clock_offset
     )
@@ -177,7 +179,7 @@ async def test_unary_calls_accept_late_reports_and_refuse_impossible_times(marke
     progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_ARRIVED, occurred_time=timestamp(at_us))
     call = courier_pb.ReportProgressRequest(request_id="arrive", courier_id="dee", progress=progress)
     job = (await market.couriers.ReportProgress(call)).job
-    assert micros(job.arrive_time) == at_us
+    assert micros(job.stops[0].arrive_time) == at_us
     assert (await market.couriers.ReportProgress(call)).job == job, "a repetition changes nothing"
     call.request_id = "bad"
     call.progress.occurred_time.seconds = 2**40

@@ -56,7 +56,7 @@ async def test_a_lost_phone_opens_a_task_and_the_policy_ends_its_job(serve) -> N
     async with serve() as market:
         bo, job_id = await aboard(market)
         await market.pass_(600)
-        door = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.spec.dropoff.position
+        door = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.stops[-1].place.position
         await bo.done(locations=courier_pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
         await market.pass_(HOUR / 2)
         assert await market.attention(LOST) == [], "an open stream is a sign of life"

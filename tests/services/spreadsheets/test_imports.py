@@ -12,8 +12,11 @@ from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.market import queries
+from dispatcher.market.job_model.orders import fill_order
+from dispatcher.market.job_model.stops import ordered
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1.job_pb2 import Job
 from gig.v1.people_service_pb2 import SetProfileRequest
 from services.cli.main import app
 from services.client import AsyncOperatorClient
@@ -76,8 +79,11 @@ async def test_a_preview_has_the_places_prices_and_errors_of_the_import_and_plac
     done = await send(market, shop, as_xlsx([HEADER, *rows]), "olu", choices=[choice])
     assert statuses(done) == [PLACED, PLACED, ERROR, ERROR]
     first, second = await placed(market, shop)
-    assert (first.spec, first.fare.total.minor_units) == (preview[0].spec, preview[0].fare.minor_units)
-    assert (first.entered_by, first.number, second.spec.dropoff) == ("olu", done[0].number, choice.dropoff)
+    previewed = fill_order(Job(), preview[0].spec)
+    assert [*map(ordered, first.stops)] == [*map(ordered, previewed.stops)]
+    assert (first.kind, first.reference, first.items) == (previewed.kind, previewed.reference, previewed.items)
+    assert first.fare.total.minor_units == preview[0].fare.minor_units
+    assert (first.entered_by, first.number, second.stops[-1].place) == ("olu", done[0].number, choice.dropoff)
 
 
 @pytest.mark.parametrize("heading", ["Town", "Localité", "Gemeinde"])
@@ -173,8 +179,12 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert "--phone: " in (await gig("place", HOUSE, "--phone", "none"))[1]
     assert (await gig("place", HOUSE, "--stop", OTHER, "--cash", "12,50", "--contact", "Ann"))[0] == 0
     (job,) = await placed(market, shop)
-    assert (job.entered_by, job.spec.collect_minor_units, job.spec.content.dropoff.contact_name) == ("olu", 1250, "Ann")
-    assert (job.spec.pickup, len(job.spec.stops)) == (place_at(ALDOSA), 1)
+    assert (job.entered_by, job.stops[-1].collect_minor_units, job.stops[-1].details.contact_name) == (
+        "olu",
+        1250,
+        "Ann",
+    )
+    assert (job.stops[0].place, len(job.stops[1:-1])) == (place_at(ALDOSA), 1)
 
     (file := tmp_path / "orders.csv").write_bytes(as_csv([["address", "colour"], [HOUSE, "red"], ["Xyzzy", "red"]]))
     code, output = await gig("import", str(file))

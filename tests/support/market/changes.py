@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.commands import Command, SeenAt
+from dispatcher.market.job_model.stops import ordered, route_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
@@ -63,6 +64,11 @@ def riding(**spec: object) -> Bench:
     bench.answer(bench.job().offer_id)
     bench.progress("PICKED_UP")
     return bench
+
+
+def orders_of(job: job_pb2.Job | job_pb2.JobChange) -> list[job_pb2.Stop]:
+    """Return what is ordered at each stop of the route, without ids and records."""
+    return [job_pb2.Stop(**ordered(stop)) for stop in route_of(job)]
 
 
 def state_of(job: job_pb2.Job) -> str:

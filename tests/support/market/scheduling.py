@@ -43,7 +43,7 @@ def confirm(bench: Bench, courier_id: str = "bo", job_id: str = "job") -> list[e
 
 def until_pickup(bench: Bench, left_s: float, job_id: str = "job") -> list[events_pb.Event]:
     """Let time pass until so many seconds before the pickup, with everything that falls due on the way."""
-    end = micros(bench.job(job_id).spec.pickup_after) - round(left_s * SECOND)
+    end = micros(bench.job(job_id).stops[0].after) - round(left_s * SECOND)
     events = []
     while (due := bench.market.next_due()) is not None and due <= end:
         events += bench.wait(max(due - bench.now, 0) / SECOND)
@@ -86,4 +86,4 @@ def jobs(bench: Bench) -> list[job_pb2.Job]:
 
 
 def pickups(bench: Bench) -> list[str]:
-    return [local(micros(job.spec.pickup_after)) for job in jobs(bench)]
+    return [local(micros(job.stops[0].after)) for job in jobs(bench)]

@@ -138,7 +138,7 @@ async def test_the_courier_reports_each_stop_of_a_job(server: ServerProcess, sta
         job = await ann.place(ride((40.7527, -73.9772), (40.7580, -73.9855), stops=[(40.7545, -73.9808)]))
         await asyncio.to_thread(output_of, start("courier.py", "courier", "bo"))
         done = await ann.job(job)
-    assert done.pickup_time.ToDatetime() <= done.stops[0].end_time.ToDatetime() < done.end_time.ToDatetime()
+    assert done.stops[0].end_time.ToDatetime() <= done.stops[1].end_time.ToDatetime() < done.end_time.ToDatetime()
 
 
 def test_the_operators_script_reports_a_market_in_which_nothing_needs_attention(start: Start) -> None:

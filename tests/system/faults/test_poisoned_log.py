@@ -40,9 +40,9 @@ OFFERED = job_pb2.JOB_STATE_OFFERED
 def poison(job: job_pb2.Job) -> None:
     """Change the job to values that an older log may hold, and that requests can no longer contain."""
     if job.job_id == "saturated":
-        job.spec.dropoff_before.seconds = 9_300_000_000_000
+        job.stops[-1].before.seconds = 9_300_000_000_000
     elif job.job_id == "no-offer":
-        job.spec.dropoff.position.latitude = math.nan
+        job.stops[-1].place.position.latitude = math.nan
     elif job.job_id == "not-applied":
         job.offers_made = 2**32 - 1
 

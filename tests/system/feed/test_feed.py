@@ -106,7 +106,7 @@ async def test_the_stream_names_nobody(pool: asyncpg.Pool, client: Client, busy_
 async def test_the_policy_sets_how_exact_positions_are(pool: asyncpg.Pool, client: Client, busy_log: Log) -> None:
     market = new_market()
     placed = next(event for event in busy_log if event.HasField("job_placed"))
-    exact = placed.job_placed.job.spec.pickup.position
+    exact = placed.job_placed.job.stops[0].place.position
     policy = next(event for event in busy_log if event.HasField("policy_set"))
     log = [*busy_log[:3], policy, placed, policy, placed]
     log = [events_pb.Event.FromString(event.SerializeToString()) for event in log]
@@ -117,8 +117,8 @@ async def test_the_policy_sets_how_exact_positions_are(pool: asyncpg.Pool, clien
     async with feeding(pool, client, market):
         messages = await published(client, market, len(log))
     rounded, same = (event_of(messages[place].headers, messages[place].data) for place in (4, 6))
-    assert rounded.job_placed.job.spec.pickup.position.latitude == round(exact.latitude, 2)
-    assert same.job_placed.job.spec.pickup.position.latitude == pytest.approx(exact.latitude, abs=1e-7)
+    assert rounded.job_placed.job.stops[0].place.position.latitude == round(exact.latitude, 2)
+    assert same.job_placed.job.stops[0].place.position.latitude == pytest.approx(exact.latitude, abs=1e-7)
 
 
 async def test_an_event_that_is_too_large_arrives_without_its_content(

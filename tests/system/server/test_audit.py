@@ -19,6 +19,7 @@ from typer.testing import CliRunner
 from dispatcher.core.messages import fields_below
 from dispatcher.core.redaction import people_in
 from dispatcher.core.redaction.people import NAMES_PEOPLE
+from dispatcher.market.job_model.stops import DROPOFF_ID
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -187,7 +188,7 @@ def assignment(courier_id: str) -> dict[str, Any]:
 def interventions(dealings: dict[str, str]) -> list[dict[str, Any]]:
     """Return the fields of a request for each kind of intervention whose result has a job or a courier."""
     place = {"position": {"latitude": 35.02, "longitude": 150.0}}
-    change = {"stop": "STOP_KIND_DROPOFF", "accept_late": True, "place": place}
+    change = {"stop_id": DROPOFF_ID, "accept_late": True, "place": place}
     kinds: dict[str, dict[str, Any]] = {
         "ASSIGN_JOB": {"job_ids": [dealings["waiting"]]} | assignment("audited-ed"),
         "CANCEL_JOB": {"job_ids": [dealings["seen"]]},

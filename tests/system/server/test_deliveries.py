@@ -30,21 +30,27 @@ CONTENT = job_pb2.JobContent(
 )
 
 
+def content_of(job: job_pb2.Job) -> job_pb2.JobContent:
+    """Return the items of a job with two stops and the details of both, as an order has them."""
+    pickup, dropoff = (stop.details if stop.HasField("details") else None for stop in job.stops)
+    return job_pb2.JobContent(pickup=pickup, dropoff=dropoff, items=job.items)
+
+
 async def test_client_and_courier_see_what_a_job_contains(jobs, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
     placed = (await jobs.PlaceJob(place_request(name, island, content=CONTENT))).job
-    assert placed.spec.content == CONTENT
+    assert content_of(placed) == CONTENT
     offer = await bo.offer()
     assert "Oat milk" not in str(offer)
     await bo.send(answer={"offer_id": offer.offer_id, "answer": "ANSWER_ACCEPT"})
-    assert (await bo.job("ASSIGNED")).spec.content == CONTENT
+    assert content_of(await bo.job("ASSIGNED")) == CONTENT
     for step in ("ARRIVED", "PICKED_UP"):
         await bo.report(placed.job_id, step)
     await bo.send(progress={"job_id": placed.job_id, "step": "PROGRESS_STEP_COMPLETED"})
-    assert not (await bo.job("COMPLETED")).spec.HasField("content")
+    assert content_of(await bo.job("COMPLETED")) == job_pb2.JobContent()
     ended = (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job
-    assert ended.spec.content == CONTENT
+    assert content_of(ended) == CONTENT
 
 
 @pytest.mark.parametrize("text", ["+4915112345678", "0151 1234567", "15112345678", "ann@example.org", "tel:+49151"])
@@ -60,20 +66,20 @@ async def test_a_job_cannot_contain_texts_without_end(jobs, name, island) -> Non
     items = [job_pb2.Item(title="x" * 120, reference="y" * 64)] * 50
     request = place_request(name, island, content=job_pb2.JobContent(items=[*items]))
     request.spec.content.pickup.instructions = "z" * 1000
-    assert "spec.content: has 10,5" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
+    assert "spec.content: has 10,4" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
     del request.spec.content.items[40:]
-    assert (await jobs.PlaceJob(request)).job.spec.content == request.spec.content
+    assert content_of((await jobs.PlaceJob(request)).job) == request.spec.content
 
 
 async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
     placed = (await jobs.PlaceJob(place_request(name, island, needs_pickup_code=True))).job
-    code = placed.pickup_code
+    code = placed.stops[0].code
     assert len(code) == 6
     await bo.accept((await bo.offer()).offer_id)
     seen = await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))
-    assert seen.jobs[0].spec.needs_pickup_code
+    assert seen.jobs[0].stops[0].proof == job_pb2.PROOF_KIND_CODE
     assert code not in str(seen)
     picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP")
     assert "needs its pickup code" in (await bo.refused(progress=picked_up)).message
@@ -84,9 +90,9 @@ async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers
     late = await bo.refused(progress=picked_up)
     assert late.code == grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
     get = job_pb.GetJobRequest(job_id=placed.job_id)
-    assert (await jobs.GetJob(get, metadata=caller("operator", "olu"))).job.pickup_code == code
+    assert (await jobs.GetJob(get, metadata=caller("operator", "olu"))).job.stops[0].code == code
     listed = await jobs.ListJobs(job_pb.ListJobsRequest(client_id=name))
-    assert [job.pickup_code for job in listed.jobs] == [code]
+    assert [job.stops[0].code for job in listed.jobs] == [code]
 
 
 async def test_a_phone_that_was_offline_sends_the_code_later(jobs, couriers, oversight, connect, name, island) -> None:
@@ -94,13 +100,13 @@ async def test_a_phone_that_was_offline_sends_the_code_later(jobs, couriers, ove
     await bo.online(island)
     placed = (await jobs.PlaceJob(place_request(name, island, needs_pickup_code=True))).job
     await bo.accept((await bo.offer()).offer_id)
-    picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP", code=placed.pickup_code)
+    picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP", code=placed.stops[0].code)
     picked_up.occurred_time.CopyFrom((await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time)
     bo.cut()
     report = courier_pb.ReportProgressRequest(request_id="p", courier_id=bo.courier_id, progress=picked_up)
     job = (await couriers.ReportProgress(report)).job
     assert job.state == job_pb2.JOB_STATE_PICKED_UP
-    assert not (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job.pickup_code
+    assert not (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job.stops[0].code
 
 
 def photo(courier_id: str, job_id: str, content: bytes = PNG, request_id: str = "photo") -> courier_pb.AddProofRequest:
@@ -211,12 +217,11 @@ async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_
     placed = (await jobs.PlaceJob(place_request(name, island, **spec))).job
     await jobs.PlaceJob(place_request(name, (island[0] + 1, island[1]), 2))
     (seen,) = (await jobs.ListJobs(job_pb.ListJobsRequest(vendor_id=f"{name}-shop"), metadata=shop)).jobs
-    assert (seen.job_id, seen.pickup_code) == (placed.job_id, placed.pickup_code)
-    assert (seen.spec.content.pickup, seen.spec.content.items) == (CONTENT.pickup, CONTENT.items)
-    for private in ("client_id", "fare", "pay", "dropoff_code", "surge", "promise_time"):
+    assert (seen.job_id, seen.stops[0].code) == (placed.job_id, placed.stops[0].code)
+    assert (seen.stops[0].details, seen.items) == (CONTENT.pickup, CONTENT.items)
+    for private in ("client_id", "fare", "pay", "surge", "promise_time"):
         assert placed.DESCRIPTOR.fields_by_name[private] not in [field for field, _ in seen.ListFields()]
-    assert not seen.spec.HasField("dropoff")
-    assert not seen.spec.content.HasField("dropoff")
+    assert [stop.purpose for stop in seen.stops] == [job_pb2.STOP_PURPOSE_PICKUP]
     get = job_pb.GetJobRequest(job_id=placed.job_id)
     assert (await jobs.GetJob(get, metadata=shop)).job == seen
     for role, person in (("vendor", "eve"), ("vendor", name), ("client", f"{name}-shop")):
@@ -241,7 +246,7 @@ async def test_a_vendor_can_export_and_erase_its_data(jobs, transparency, connec
     placed = (await jobs.PlaceJob(request)).job
     await bo.accept((await bo.offer()).offer_id)
     (row,) = (await export(transparency, "vendor", f"{name}-shop"))["jobs"]
-    assert row["spec"]["vendor_id"] == f"{name}-shop"
+    assert row["vendor_id"] == f"{name}-shop"
     assert not {"client_id", "fare"} & row.keys()
     erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=f"{name}-shop")
     own = caller("vendor", f"{name}-shop")
@@ -249,6 +254,6 @@ async def test_a_vendor_can_export_and_erase_its_data(jobs, transparency, connec
     for step in ("PICKED_UP", "COMPLETED"):
         await bo.report(placed.job_id, step)
     job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job
-    assert (job.client_id, job.spec.vendor_id, job.spec.content) == (name, pseudonym, CONTENT)
+    assert (job.client_id, job.vendor_id, content_of(job)) == (name, pseudonym, CONTENT)
     listed = await jobs.ListJobs(job_pb.ListJobsRequest(vendor_id=pseudonym), metadata=caller("operator", "olu"))
     assert [one.job_id for one in listed.jobs] == [placed.job_id]

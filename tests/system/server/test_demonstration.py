@@ -39,15 +39,15 @@ async def test_the_summary_counts_the_jobs_of_the_last_frame(server) -> None:
     assert {state: account.states.get(state, 0) for state in ENDED} == {state: then[state] for state in ENDED}
 
 
-MOMENTS = ("assign_time", "arrive_time", "pickup_time", "end_time")
 STATES = ("queued", "assigned", "at_pickup", "picked_up", "completed")
 
 
 @pytest.mark.parametrize("passed", range(len(STATES)))
 def test_a_job_counts_with_its_state_at_the_last_frame(passed: int) -> None:
     job = job_pb.Job(state=job_pb.JOB_STATE_COMPLETED, sequence=20)
-    for second, name in enumerate(MOMENTS, start=1):
-        set_time(getattr(job, name), second * SECOND)
+    pickup = job.stops.add()
+    for second, moment in enumerate((job.assign_time, pickup.arrive_time, pickup.end_time, job.end_time), start=1):
+        set_time(moment, second * SECOND)
     view = oversight_pb.MarketView(sequence=10)
     set_time(view.time, passed * SECOND)
     assert state_at(job, view) == STATES[passed]

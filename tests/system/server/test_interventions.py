@@ -62,11 +62,11 @@ async def test_a_courier_gets_the_corrected_place_at_once(jobs, operations, conn
     await bo.online(island)
     placed = (await jobs.PlaceJob(place_request(name, island))).job
     await bo.accept((await bo.offer()).offer_id)
-    place = placed.spec.dropoff
+    place = placed.stops[-1].place
     place.label = "back door"
-    change = pb.StopChange(stop="STOP_KIND_DROPOFF", place=place, accept_late=True)
+    change = pb.StopChange(stop_id=placed.stops[-1].stop_id, place=place, accept_late=True)
     await intervene(operations, "CHANGE_STOP", placed.job_id, change=change)
-    await bo.until(lambda message: message.job.spec.dropoff.label == "back door")
+    await bo.until(lambda message: message.HasField("job") and message.job.stops[-1].place.label == "back door")
 
 
 async def test_a_shift_ends_although_the_phone_is_away(operations, connect, name, island) -> None:

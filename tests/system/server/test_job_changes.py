@@ -37,11 +37,11 @@ async def test_a_rider_adds_a_stop_and_changes_the_destination_during_the_ride(j
     answer = {"job_id": asked.job_id, "change_id": asked.change_id, "answer": "ANSWER_ACCEPT"}
     await bo.send(change_answer=answer)
     plan = (await bo.until(lambda response: response.HasField("courier")))[-1].courier.plan
-    assert [one.kind for one in plan] == [job_pb2.STOP_KIND_BETWEEN, job_pb2.STOP_KIND_DROPOFF]
+    assert [one.purpose for one in plan] == [job_pb2.STOP_PURPOSE_BETWEEN, job_pb2.STOP_PURPOSE_DROPOFF]
 
     async for update in watch:
         if update.job.change.state == job_pb2.JOB_CHANGE_STATE_MADE:
-            assert (update.job.fare, update.job.spec.dropoff) == (change.after.fare, place_at(home))
+            assert (update.job.fare, update.job.stops[-1].place) == (change.after.fare, place_at(home))
             break
 
 
@@ -68,7 +68,7 @@ async def test_a_courier_without_a_stream_finds_and_declines_a_change(jobs, cour
     )
     job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=ride.job_id))).job
     assert (job.change.state, job.change.reason) == (job_pb2.JOB_CHANGE_STATE_DECLINED, "my shift ends")
-    assert (job.fare, job.spec.dropoff) == (ride.fare, ride.spec.dropoff)
+    assert (job.fare, job.stops[-1].place) == (ride.fare, ride.stops[-1].place)
 
 
 async def test_a_rider_moves_the_pickup_while_the_courier_is_en_route(server, jobs, connect, name, island) -> None:
@@ -82,11 +82,11 @@ async def test_a_rider_moves_the_pickup_while_the_courier_is_en_route(server, jo
     accept = job_pb.ChangeJobRequest(request_id="yes", client_id=name, job_id=ride.job_id, change_id=change.change_id)
     await jobs.ChangeJob(accept)
     asked = (await bo.until(lambda response: response.HasField("change")))[-1].change
-    assert (asked.spec.pickup, asked.after.pay) == (corner.place, change.after.pay)
+    assert (asked.stops[0].place, asked.after.pay) == (corner.place, change.after.pay)
     for subject in (("job", "show", ride.job_id), ("courier", "show", bo.courier_id)):
         shown = await run_gig(*subject, *at(server), "--operator", "olu")
         assert f"Courier {bo.courier_id} can answer a change of job {ride.job_id}" in shown.stdout
     await bo.send(change_answer={"job_id": asked.job_id, "change_id": asked.change_id, "answer": "ANSWER_ACCEPT"})
     await bo.until(lambda response: response.HasField("courier"))
     job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=ride.job_id))).job
-    assert (job.spec.pickup, job.fare) == (corner.place, change.after.fare)
+    assert (job.stops[0].place, job.fare) == (corner.place, change.after.fare)

@@ -139,15 +139,15 @@ class City:
             await riders[number].tip(placed[number], 100)
 
         placed = await self._for_all(order)
-        specs = {job.job_id: job.spec for job in placed}
+        stops = {job.job_id: job.stops for job in placed}
         watches = [asyncio.create_task(watch(number)) for number in range(COURIERS)]
         try:
             self._clock.skip(ROUND_S)
             await self._step(self._accept)
-            await self._drive(lambda job_id: specs[job_id].pickup)
+            await self._drive(lambda job_id: stops[job_id][0].place)
             await self._step(lambda app, number: app.arrive(self._jobs[number]))
             await self._step(lambda app, number: app.pick_up(self._jobs[number]))
-            await self._drive(lambda job_id: specs[job_id].dropoff)
+            await self._drive(lambda job_id: stops[job_id][-1].place)
             await self._step(lambda app, number: app.complete(self._jobs[number]))
             await self._for_all(lambda number: self._apps[number].rate(self._jobs[number], 5))
             await self._for_all(watches.__getitem__)

@@ -76,7 +76,7 @@ async def test_a_job_is_picked_up_handed_over_and_completed_by_command(server, j
         assert outcome.exit_code == 0, outcome.stderr
     assert "previous step" in (await run(server, "job", "complete", job_id, "--at", "2001-01-05T18:00")).stderr
     assert (await run(server, "job", "complete", job_id)).exit_code == 0
-    assert (await cy.job("COMPLETED")).spec.stops[0].place.label == "garage"
+    assert (await cy.job("COMPLETED")).stops[1].place.label == "garage"
 
 
 async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:

@@ -88,7 +88,7 @@ async def test_client_and_courier_see_each_other_only_during_the_job(people, job
     await bo.send(answer={"offer_id": offer.offer_id, "answer": "ANSWER_ACCEPT"})
     held = await bo.job("ASSIGNED")
     assert (held.number, held.client_name, held.client_phone, held.entered_by) == (job.number, "The Shop", SHOP, "")
-    assert (held.spec.content, held.spec.reference) == (CONTENT, "A-812")
+    assert (held.stops[-1].details, held.reference) == (CONTENT.dropoff, "A-812")
     own = (await jobs.GetJob(get, metadata=caller("client", name))).job
     assert (own.courier.display_name, own.entered_by, BO in str(own)) == ("Bo Rider", "", False)
     of_vendor = str(await jobs.GetJob(get, metadata=caller("vendor", f"{name}-v")))

@@ -87,7 +87,7 @@ async def test_a_courier_never_learns_the_id_of_the_client(
     answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
     accept = courier_pb.AnswerOfferRequest(request_id="accept", courier_id=spy.courier_id, answer=answer)
     accepted = await spy.ask(couriers.AnswerOffer, accept)
-    assert accepted.jobs[0].spec.dropoff.label == "third floor"
+    assert accepted.jobs[0].stops[-1].place.label == "third floor"
     state = courier_pb.GetCourierRequest(courier_id=spy.courier_id)
     assert (await spy.ask(couriers.GetCourier, state)).jobs
     seen_by_operator = await couriers.GetCourier(state, metadata=caller("operator", "olu"))

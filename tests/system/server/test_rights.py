@@ -169,13 +169,13 @@ async def test_the_export_holds_all_data_about_a_person_and_its_schema(
     assert [row["outcome"] for row in data["offers"]] == ["OFFER_OUTCOME_ACCEPTED"]
     assert [row["job_id"] for row in data["jobs"]] == [job.job_id]
     assert "client_id" not in data["jobs"][0]
-    assert "label" not in data["jobs"][0]["spec"]["pickup"]
+    assert "label" not in data["jobs"][0]["stops"][0]["place"]
     assert sum(row["minor_units"] for row in data["pay"]) == job.pay.total.minor_units
     assert [row["stars"] for row in data["ratings_received"]] == [3]
     assert {row["kind"] for row in data["decisions"]} >= {"DECISION_KIND_OFFER", "DECISION_KIND_SCORE"}
     assert [row["phase"] for row in data["shifts"]] == ["waiting", "to_pickup", "at_pickup", "with_job", "waiting"]
     client = await export(transparency, "client", name)
-    assert client["jobs"][0]["spec"]["pickup"]["position"]["latitude"] == island[0]
+    assert client["jobs"][0]["stops"][0]["place"]["position"]["latitude"] == island[0]
     assert [row["comment"] for row in client["ratings_given"]] == ["cold soup"]
     assert client["locations"] == []
     with pytest.raises(grpc.aio.AioRpcError) as fault:
@@ -227,7 +227,7 @@ async def test_erasure_removes_the_identity_and_keeps_the_ledger(
         pb.EraseMyDataRequest(request_id="e", person_id=name), metadata=caller("client", name)
     )
     kept = (await jobs.GetJob(job_pb.GetJobRequest(job_id=job.job_id))).job
-    assert (kept.client_id, kept.spec.pickup.label) == (client.pseudonym, "")
+    assert (kept.client_id, kept.stops[0].place.label) == (client.pseudonym, "")
     assert kept.fare == job.fare
     # The market still serves.
     view = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market

@@ -11,11 +11,13 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb
-from tests.support.kit import stop
+from tests.support.interventions import intervene
+from tests.support.kit import place_at, stop
 from tests.support.steps import export, refused
 from tests.support.stream import CourierClient, place_request
 
 ONE, TWO, THREE = (types_pb2.Load(parcels=count) for count in (1, 2, 3))
+SERVED, FAILED, REMOVED = job_pb2.STOP_STATE_SERVED, job_pb2.STOP_STATE_FAILED, job_pb2.STOP_STATE_REMOVED
 Place = tuple[float, float]
 
 
@@ -33,9 +35,9 @@ async def picked_up(jobs, courier: CourierClient, request: job_pb.PlaceJobReques
     return placed
 
 
-async def report(courier: CourierClient, job_id: str, number: int, step: str, **more: Any) -> None:
-    """Report a stop between pickup and drop-off."""
-    await courier.done(progress=courier_pb.Progress(job_id=job_id, stop=number, step=f"PROGRESS_STEP_{step}", **more))
+async def report(courier: CourierClient, job_id: str, stop_id: int, step: str, **more: Any) -> None:
+    """Report a step at a stop."""
+    await courier.done(progress=courier_pb.Progress(job_id=job_id, stop=stop_id, step=f"PROGRESS_STEP_{step}", **more))
 
 
 async def job_of(jobs, job_id: str) -> job_pb2.Job:
@@ -57,14 +59,34 @@ async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
     await bo.report(placed.job_id, "COMPLETED")
     done = await job_of(jobs, placed.job_id)
     assert done.state == job_pb2.JOB_STATE_COMPLETED
-    assert [(one.failed, one.reason) for one in done.stops] == [(True, "nobody at home"), (False, "")]
+    assert [(one.state, one.reason) for one in done.stops[1:-1]] == [(FAILED, "nobody at home"), (SERVED, "")]
     # The courier has made the whole way, and the records say so.
     assert done.money.pay_minor_units == placed.pay.total.minor_units > 0
     statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
     assert [task.trip_distance_metres for task in statement.tasks] == [placed.trip_distance_metres]
     (row,) = (await export(transparency, "client", name))["jobs"]
-    assert len(row["spec"]["stops"]) == 2
-    assert row["stops"][0]["reason"] == "nobody at home"
+    assert len(row["stops"]) == 4
+    assert row["stops"][1]["reason"] == "nobody at home"
+
+
+async def test_a_corrected_address_keeps_the_code_cash_and_contact_after_nobody_was_there(
+    jobs, operations, connect, name, island
+) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    order = {"proof": "PROOF_KIND_CODE", "collect_minor_units": 900, "content": {"dropoff": {"contact_name": "Ann"}}}
+    placed = await picked_up(jobs, bo, place_request(name, island, kind=types_pb2.JOB_KIND_DELIVERY, **order))
+    door, right_place = placed.stops[-1], place_at(beside(island, 3))
+    await report(bo, placed.job_id, door.stop_id, "FAILED", nobody_there=True)
+    change = {"stop_id": door.stop_id, "place": right_place, "accept_late": True}
+    await intervene(operations, "CHANGE_STOP", placed.job_id, change=change)
+    again = (await job_of(jobs, placed.job_id)).stops[-1]
+    assert (again.place, again.details) == (right_place, door.details)
+    assert (again.code, again.collect_minor_units) == (door.code, 900)
+    await report(bo, placed.job_id, again.stop_id, "COMPLETED", code=door.code)
+    done = await job_of(jobs, placed.job_id)
+    assert done.outcome == job_pb2.JOB_OUTCOME_DELIVERED
+    assert [one.state for one in done.stops] == [SERVED, FAILED, REMOVED, SERVED]
 
 
 async def test_a_ride_over_a_way_point_and_back_costs_every_leg(jobs, connect, name, island) -> None:
@@ -74,7 +96,7 @@ async def test_a_ride_over_a_way_point_and_back_costs_every_leg(jobs, connect, n
     request = place_request(name, island, stops=[stop(beside(island, 2)), stop(beside(island, 4))])
     request.spec.dropoff.CopyFrom(request.spec.pickup)
     placed = await picked_up(jobs, bo, request)
-    there, further = (one.distance_metres for one in placed.stops)
+    there, further = (one.distance_metres for one in placed.stops[1:-1])
     assert there > 0
     assert further > 0
     assert placed.trip_distance_metres > 1.9 * (there + further)
@@ -113,4 +135,4 @@ async def test_several_parcels_at_one_door_are_one_step(jobs, couriers, connect,
     )
     await report(bo, placed.job_id, 1, "COMPLETED")
     plan = (await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
-    assert [one.kind for one in plan] == [job_pb2.STOP_KIND_DROPOFF]
+    assert [one.purpose for one in plan] == [job_pb2.STOP_PURPOSE_DROPOFF]

@@ -162,7 +162,7 @@ class CargoSimulation(Simulation):
             return
         stop = courier.plan[0]
         customer = self._customers[stop.job_id]
-        target = customer.origin if stop.kind == job_pb.STOP_KIND_PICKUP else customer.destination
+        target = customer.origin if stop.purpose == job_pb.STOP_PURPOSE_PICKUP else customer.destination
         node, leaves_s = int(self._node[index]), max(float(self._at_s[index]), (now - DAY_START_US) / SECOND)
         if self._target[index] not in (NO_TARGET, target):
             self._waypoints.append(Waypoint(name, leaves_s, node, VIA))
@@ -180,7 +180,7 @@ class CargoSimulation(Simulation):
             return
         self._node[index], self._at_s[index] = self._target[index], (now - DAY_START_US) / SECOND
         self._target[index] = NO_TARGET
-        is_pickup = stop.kind == job_pb.STOP_KIND_PICKUP
+        is_pickup = stop.purpose == job_pb.STOP_PURPOSE_PICKUP
         action = PICKUP if is_pickup else DROPOFF
         at_s, node = float(self._at_s[index]), int(self._node[index])
         self._waypoints.append(Waypoint(name, at_s, node, action, stop.job_id))

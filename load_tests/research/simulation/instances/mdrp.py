@@ -147,7 +147,7 @@ class MdrpSimulation(Simulation):
 
     def drive(self, offer: offer_pb.Offer, now: int) -> None:
         """Schedule the route of an accepted offer."""
-        sequence = [self._orders[stop.job_id] for stop in offer.plan if stop.kind == job_pb.STOP_KIND_DROPOFF]
+        sequence = [self._orders[stop.job_id] for stop in offer.plan if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF]
         delivery = self._delivery(tuple(sequence), offer.courier_id, (now - DAY_START_US) / MINUTE_US)
         self._deliveries.append(delivery)
         half_dropoff = self._instance.parameters.dropoff_service / 2

@@ -140,9 +140,9 @@ class ClientRequests:
 
     def _orders(self, row: int, job: job_pb.Job, outlook: Outlook, now: int) -> bool:
         """Return whether the client orders the job as the market would place it."""
-        simulation, kind = self._simulation, job.spec.kind
+        simulation, kind = self._simulation, job.kind
         wait_s = simulation.market.availability(
-            job.spec.pickup.position, kind, simulation.moved_couriers(now), now
+            job.stops[0].place.position, kind, simulation.moved_couriers(now), now
         ).wait_s
         ready_in_s = max(self._requests.ready_us[row] - now, 0) / SECOND
         choice = Order(
@@ -159,7 +159,7 @@ class ClientRequests:
 
     def _patience_us(self, row: int, job: job_pb.Job) -> int | None:
         """Return after how long the client gives up, or None if the job ends first."""
-        scenario, is_delivery = self._scenario, job.spec.kind == types_pb.JOB_KIND_DELIVERY
+        scenario, is_delivery = self._scenario, job.kind == types_pb.JOB_KIND_DELIVERY
         longest_us = LONGEST_DAYS * DAY_US if is_delivery else span(scenario.policy.jobs.max_wait)
         if scenario.plugins.behaviour is None:
             # The built-in model has an inverse, which is faster than the search.

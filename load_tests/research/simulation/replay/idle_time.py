@@ -7,36 +7,23 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 import numpy as np
 
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import StopKey
 from geo.positions.cells import centre_of
 from geo.travel.fitting import FASTEST_MPS
 from geo.travel.models import great_circle_m
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.random_streams import RngStream, draw
 from load_tests.research.simulation.behaviour import choices
 from load_tests.research.simulation.engine import Action, Priority
 from load_tests.research.simulation.replay.scenario import Scenario
-
-
-class Stop(NamedTuple):
-    """A stop of a courier's plan. ``kind``: a value of StopKind. ``number``: as in ``PlanStop``."""
-
-    job_id: str
-    kind: int
-    number: int = 0
-
-    @classmethod
-    def of(cls, planned: job_pb.PlanStop) -> Stop:
-        """Return a stop of the market's plan."""
-        return cls(planned.job_id, planned.kind, planned.number)
 
 
 @dataclass(slots=True)
@@ -63,14 +50,14 @@ class SimulatedCourier:
     to_longitude: float = 0.0
     left_us: int = 0
     arrive_us: int = 0
-    heading: Stop | None = None
+    heading: StopKey | None = None
     # When the courier set off for ``heading``.
     set_off_us: int = 0
     # Counts departures, so that an arrival is ignored if the courier has been sent elsewhere since.
     departure: int = 0
     # Whether the courier is serving a stop.
     serving: bool = False
-    # Row and kind of the stop that the courier has just left.
+    # Row and purpose of the stop that the courier has just left.
     came_from: tuple[int, int] | None = None
     # Where the shift began.
     base: tuple[float, float] = (0.0, 0.0)
@@ -86,7 +73,7 @@ class SimulatedCourier:
         self.longitude = self.to_longitude = longitude
         self.left_us = self.arrive_us = 0
 
-    def leave_for(self, stop: Stop | None, latitude: float, longitude: float, now: int, arrive_us: int) -> None:
+    def leave_for(self, stop: StopKey | None, latitude: float, longitude: float, now: int, arrive_us: int) -> None:
         """Leave for a position; ``stop`` is None without a job."""
         self.heading, self.to_latitude, self.to_longitude = stop, latitude, longitude
         self.left_us, self.set_off_us, self.arrive_us = now, now, arrive_us

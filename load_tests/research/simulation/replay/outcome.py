@@ -16,7 +16,7 @@ from dispatcher.core.times import SECOND, micros
 from dispatcher.log.files import write_event
 from dispatcher.market import queries
 from dispatcher.market.engine.market import Market
-from dispatcher.market.job_model.stops import NEVER, deadline_us
+from dispatcher.market.job_model.stops import FIRST, NEVER, deadline_us, wanted_us
 from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.declaration import Measure
 from geo.units import Floats
@@ -110,7 +110,7 @@ class Record:
         if job is None or not job.HasField("place_time"):
             return  # A quote that nobody accepted is not a request.
         self.states[state] += 1
-        wait = _wait_s(job) if job.HasField("pickup_time") else None
+        wait = _wait_s(job) if job.stops[FIRST].HasField("end_time") else None
         if state == "completed" and wait is not None:
             self.waits_s.append(wait)
         if state == "completed":
@@ -127,7 +127,7 @@ class Record:
             state,
             micros(job.place_time),
             micros(job.assign_time) if job.HasField("assign_time") else None,
-            micros(job.pickup_time) if job.HasField("pickup_time") else None,
+            micros(job.stops[FIRST].end_time) if job.stops[FIRST].HasField("end_time") else None,
             micros(job.end_time),
             job.offers_made,
             wait,
@@ -193,10 +193,7 @@ class Record:
 
 def _wait_s(job: job_pb.Job) -> float:
     """Return seconds from the request, or from the earliest allowed pickup, to the pickup."""
-    wanted = micros(job.place_time)
-    if job.spec.HasField("pickup_after"):
-        wanted = max(wanted, micros(job.spec.pickup_after))
-    return (micros(job.pickup_time) - wanted) / SECOND
+    return (micros(job.stops[FIRST].end_time) - max(micros(job.place_time), wanted_us(job))) / SECOND
 
 
 def _waits(waits: Floats) -> dict[str, float | None]:

@@ -15,12 +15,12 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.job_model.schedule import schedule
+from dispatcher.market.job_model.stops import BETWEEN, PICKUP, StopKey, key_of
 from dispatcher.market.travel.speeds import PROFILES, model_mps, pace
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
@@ -29,7 +29,7 @@ from load_tests.research.simulation.behaviour import choices
 from load_tests.research.simulation.behaviour.protocol import Accept, behaviour_of
 from load_tests.research.simulation.engine import Action, EventSink, Priority, Simulation
 from load_tests.research.simulation.replay.client_requests import ClientRequests
-from load_tests.research.simulation.replay.idle_time import IdleTime, SimulatedCourier, Stop
+from load_tests.research.simulation.replay.idle_time import IdleTime, SimulatedCourier
 from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.recorded_reviews import RecordedReviews
 from load_tests.research.simulation.replay.scenario import Scenario, seats_of, usual_capacity
@@ -43,7 +43,6 @@ ARRIVED, PICKED_UP, COMPLETED = (
     courier_pb.PROGRESS_STEP_PICKED_UP,
     courier_pb.PROGRESS_STEP_COMPLETED,
 )
-PICKUP, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_BETWEEN
 # A lone courier is often out of reach for a job's whole wait. Without a pause, that would cost hundreds of equal
 # rounds.
 SINGLE_COURIER_PAUSE_US = 60 * SECOND
@@ -266,7 +265,7 @@ class TraceReplay(Simulation):
     def _drive_on(self, courier: SimulatedCourier, now: int) -> None:
         """Leave for the first stop of the plan, from wherever the courier is."""
         plan = queries.courier(self.market, courier.courier_id).plan
-        stop = Stop.of(plan[0])
+        stop = key_of(plan[0])
         if courier.serving or (courier.heading == stop and courier.arrive_us > now):
             return
         latitude, longitude = self._position(stop)
@@ -281,13 +280,13 @@ class TraceReplay(Simulation):
         departure = courier.departure
         self.schedule(courier.arrive_us, Priority.PROGRESS, lambda at: self._arrive(courier, departure, at))
 
-    def _trip_s(self, courier: SimulatedCourier, stop: Stop, latitude: float, longitude: float, now: int) -> float:
+    def _trip_s(self, courier: SimulatedCourier, stop: StopKey, latitude: float, longitude: float, now: int) -> float:
         """Return the recorded duration from a job's pickup to its drop-off, else the estimated one.
 
         A courier whose speed the trace states always drives at that speed.
         """
         day, row = self.scenario.day, self._row[stop.job_id]
-        is_recorded = courier.came_from == (row, PICKUP) and stop.kind != PICKUP and day.requests.trip_us[row]
+        is_recorded = courier.came_from == (row, PICKUP) and stop.purpose != PICKUP and day.requests.trip_us[row]
         if is_recorded and not queries.courier(self.market, courier.courier_id).profile.speed_mps:
             return day.requests.trip_us[row] / SECOND
         return self._leg_s(courier, latitude, longitude, now)
@@ -300,17 +299,18 @@ class TraceReplay(Simulation):
         _, seconds = travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
         return seconds * pace(self.policy.travel, profile, model_mps(travel, now))
 
-    def _leg_factor(self, stop: Stop) -> float:
+    def _leg_factor(self, stop: StopKey) -> float:
         model = self.scenario.behaviour.couriers.legs
-        return choices.leg_factor(model, self.scenario.seed, self._row[stop.job_id], stop.kind, stop.number)
+        number = stop.stop_id if stop.purpose == BETWEEN else 0
+        return choices.leg_factor(model, self.scenario.seed, self._row[stop.job_id], stop.purpose, number)
 
-    def _position(self, stop: Stop) -> tuple[float, float]:
+    def _position(self, stop: StopKey) -> tuple[float, float]:
         requests = self.scenario.day.requests
-        if stop.kind == BETWEEN:
-            position = requests.stops[stop.job_id][stop.number - 1].place.position
+        if stop.purpose == BETWEEN:
+            position = requests.stops[stop.job_id][stop.stop_id - 1].place.position
             return position.latitude, position.longitude
         a, b, c, d = requests.places[self._row[stop.job_id]]
-        return (a, b) if stop.kind == PICKUP else (c, d)
+        return (a, b) if stop.purpose == PICKUP else (c, d)
 
     def _arrive(self, courier: SimulatedCourier, departure: int, now: int) -> None:
         if courier.departure != departure or courier.heading is None:
@@ -318,28 +318,28 @@ class TraceReplay(Simulation):
         stop, travel = courier.heading, self.scenario.day.travel
         courier.stand(courier.to_latitude, courier.to_longitude)
         courier.serving = True
-        if stop.kind == BETWEEN:
+        if stop.purpose == BETWEEN:
             self._serve_between(courier, stop, now)
             return
-        if stop.kind != PICKUP:
+        if stop.purpose != PICKUP:
             # The handover is halfway through the service time; the courier gets nothing new before its end.
             done = now + round(2 * travel.half_dropoff_service_s * SECOND)
-            self._run_at(done, now, lambda at: self._complete(courier, stop.job_id, at))
+            self._run_at(done, now, lambda at: self._complete(courier, stop, at))
             return
         # With a judge, only the next stop is final, so the courier serves one stop at a time.
-        together = [stop.job_id] if self._is_judged else self._picked_up_together(courier)
+        together = [stop] if self._is_judged else self._picked_up_together(courier)
         ready, requests = now, self.scenario.day.requests
-        for job_id in together:
-            row = self._row[job_id]
-            self._report(courier, Stop(job_id, PICKUP), ARRIVED, now)
+        for pickup in together:
+            row = self._row[pickup.job_id]
+            self._report(courier, pickup, ARRIVED, now)
             boarding = requests.boarding_us[row] or round(float(self._boarding_s[row]) * SECOND)
             half = round(travel.half_pickup_service_s * SECOND)
             ready = max(ready, self._clients.ready_us[row], now + half + boarding)
         self._run_at(ready, now, lambda at: self._pick_up(courier, together, at))
 
-    def _serve_between(self, courier: SimulatedCourier, stop: Stop, now: int) -> None:
+    def _serve_between(self, courier: SimulatedCourier, stop: StopKey, now: int) -> None:
         """Wait until an intermediate stop's time window opens, serve the stop, and report it when the work is done."""
-        visit = queries.visit(self.market, stop.job_id, stop.number)
+        visit = queries.visit(self.market, stop)
         self._report(courier, stop, ARRIVED, now)
         (times,) = schedule([visit], [0], now)
 
@@ -350,20 +350,20 @@ class TraceReplay(Simulation):
 
         self._run_at(max(times.left_us - visit.setup_us, times.begun_us), now, serve)
 
-    def _picked_up_together(self, courier: SimulatedCourier) -> list[str]:
-        """Return the jobs of the plan's next pickups at this same position."""
-        job_ids = []
+    def _picked_up_together(self, courier: SimulatedCourier) -> list[StopKey]:
+        """Return the plan's next pickups at this same position."""
+        pickups = []
         for planned in queries.courier(self.market, courier.courier_id).plan[:]:  # a slice is faster to go through
-            stop = Stop.of(planned)
-            if stop.kind != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
+            stop = key_of(planned)
+            if stop.purpose != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
                 break
-            job_ids.append(stop.job_id)
-        return job_ids
+            pickups.append(stop)
+        return pickups
 
-    def _pick_up(self, courier: SimulatedCourier, job_ids: list[str], now: int) -> None:
-        for job_id in job_ids:
-            self._report(courier, Stop(job_id, PICKUP), PICKED_UP, now)
-        courier.came_from = (self._row[job_ids[-1]], PICKUP)
+    def _pick_up(self, courier: SimulatedCourier, pickups: list[StopKey], now: int) -> None:
+        for pickup in pickups:
+            self._report(courier, pickup, PICKED_UP, now)
+        courier.came_from = (self._row[pickups[-1].job_id], PICKUP)
         if courier.leaving:
             self._leave_if_possible(courier, now)
         leaves = now + round(self.scenario.day.travel.half_pickup_service_s * SECOND)
@@ -373,12 +373,12 @@ class TraceReplay(Simulation):
         courier.serving = False
         self._drive_on(courier, now)
 
-    def _complete(self, courier: SimulatedCourier, job_id: str, now: int) -> None:
-        self._report(courier, Stop(job_id, job_pb.STOP_KIND_DROPOFF), COMPLETED, now)
+    def _complete(self, courier: SimulatedCourier, stop: StopKey, now: int) -> None:
+        self._report(courier, stop, COMPLETED, now)
         courier.serving, courier.came_from, courier.heading = False, None, None
         if self._hours:
-            self._hours.add_job(self._row[job_id], queries.job(self.market, job_id))
-        self._clients.rate_and_tip(self._row[job_id], now)
+            self._hours.add_job(self._row[stop.job_id], queries.job(self.market, stop.job_id))
+        self._clients.rate_and_tip(self._row[stop.job_id], now)
         if queries.courier(self.market, courier.courier_id).plan:
             self._drive_on(courier, now)
             return
@@ -388,13 +388,13 @@ class TraceReplay(Simulation):
         else:
             self._idle_time.begin(courier, now)
 
-    def _report(self, courier: SimulatedCourier, stop: Stop, step: courier_pb.ProgressStep, now: int) -> None:
+    def _report(self, courier: SimulatedCourier, stop: StopKey, step: courier_pb.ProgressStep, now: int) -> None:
         progress = courier_pb.Progress()  # setting fields is faster than passing them
-        progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.number
+        progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.stop_id
         self.decide(Command(ReportProgressRequest(courier_id=courier.courier_id, progress=progress)), now)
         if self._is_judged and step != ARRIVED:
             assigned_us = micros(queries.job(self.market, stop.job_id).assign_time)
-            is_pickup = stop.kind == PICKUP
+            is_pickup = stop.purpose == PICKUP
             self.steps.append(Step(courier.courier_id, stop.job_id, is_pickup, assigned_us, courier.set_off_us, now))
 
     def _run_at(self, at: int, now: int, action: Action) -> None:

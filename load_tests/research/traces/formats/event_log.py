@@ -23,6 +23,12 @@ from load_tests.research.traces.schema import STOPS, Tally
 from load_tests.research.traces.source import Format, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
+# The state of a stop after each step that ends it.
+_STOP_STATES = {
+    courier_pb.PROGRESS_STEP_COMPLETED: job_pb.STOP_STATE_SERVED,
+    courier_pb.PROGRESS_STEP_FAILED: job_pb.STOP_STATE_FAILED,
+}
+
 
 class EventLogFormat(Format):
     """A market's event log in a file."""
@@ -153,8 +159,8 @@ class _Log:
         self.actions.quote(body.job, self.now_us)
 
     def _job_placed(self, body: events_pb.JobPlaced) -> None:
-        if body.job.spec.kind not in KINDS:
-            raise ValueError(f"job {body.job.job_id!r} has an unknown kind")
+        if body.job.kind not in KINDS or not body.job.stops:
+            raise ValueError(f"job {body.job.job_id!r} has an unknown kind or no stops")
         self.quoted.discard(body.job.job_id)
         self.live[body.job.job_id] = body.job
         self.tally.rows += 1
@@ -168,8 +174,8 @@ class _Log:
     def _job_released(self, body: events_pb.JobReleased) -> None:
         job = self.live[body.job_id]
         job.courier_id = ""
-        for passed in ("assign_time", "arrive_time"):
-            job.ClearField(passed)
+        job.ClearField("assign_time")
+        job.stops[0].ClearField("arrive_time")
         self.couriers.free(body.courier_id, self.now_us)
 
     def _job_handed_over(self, body: events_pb.JobHandedOver) -> None:
@@ -177,27 +183,24 @@ class _Log:
         self.couriers.free(body.courier_id, self.now_us)
 
     def _courier_arrived(self, body: events_pb.CourierArrived) -> None:
-        set_time(self.live[body.job_id].arrive_time, self.now_us)
+        set_time(self.live[body.job_id].stops[0].arrive_time, self.now_us)
 
     def _job_picked_up(self, body: events_pb.JobPickedUp) -> None:
         job = self.live[body.job_id]
-        set_time(job.pickup_time, self.now_us)
+        set_time(job.stops[0].end_time, self.now_us)
         add_waiting(job, body)
 
     def _stop_changed(self, body: events_pb.StopChanged) -> None:
-        """Follow a change. A second attempt or a return is no demand, so the job keeps the stops that were ordered."""
-        job = self.live[body.job.job_id]
-        if not body.job.HasField("follow_up"):
-            job.spec.CopyFrom(body.job.spec)
-            job.stops.extend(body.job.stops[len(job.stops) :])
+        stops = self.live[body.job.job_id].stops
+        del stops[:]
+        stops.extend(body.job.stops)
 
     def _stop_reported(self, body: events_pb.StopReported) -> None:
         add_waiting(self.live[body.job_id], body)
-        is_ordered = 0 < body.stop <= len(self.live[body.job_id].stops)
-        if is_ordered and body.step in (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED):
-            record = self.live[body.job_id].stops[body.stop - 1]
-            record.failed = body.step == courier_pb.PROGRESS_STEP_FAILED
-            set_time(record.end_time, self.now_us)
+        if body.step in _STOP_STATES:
+            stop = next(stop for stop in self.live[body.job_id].stops if stop.stop_id == body.stop)
+            stop.state = _STOP_STATES[body.step]
+            set_time(stop.end_time, self.now_us)
 
     def _job_completed(self, body: events_pb.JobCompleted) -> None:
         add_waiting(self.live[body.job_id], body)
@@ -229,7 +232,7 @@ class _Log:
         offer = self.couriers.answer_offer(body, self.now_us)
         for job in jobs:
             job.courier_id = body.courier_id
-            if not job.HasField("pickup_time"):  # otherwise it is handed over
+            if not job.stops[0].HasField("end_time"):  # otherwise it is handed over
                 set_time(job.assign_time, self.now_us)
             job.pay.CopyFrom(next(offered.pay for offered in offer.jobs if offered.job_id == job.job_id))
 

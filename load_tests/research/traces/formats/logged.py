@@ -33,39 +33,50 @@ from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS, table_of
 # --- Jobs
 
 KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
-# Columns of the trace, and the job's field with the time.
-TIMES = {
-    "recorded_assign_time": "assign_time",
-    "recorded_arrive_time": "arrive_time",
-    "recorded_pickup_time": "pickup_time",
-    "recorded_end_time": "end_time",
-}
 
 
 def jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
     """Return a row for each job. Each job's ``end_reason`` must hold its final state."""
-    done = [job.end_reason == "completed" for job in jobs]
+    done, pickups = [job.end_reason == "completed" for job in jobs], [job.stops[0] for job in jobs]
     columns: dict[str, list[Any]] = {
         "request_id": [job.job_id for job in jobs],
-        "kind": [KINDS[job.spec.kind] for job in jobs],
         "client_id": [job.client_id for job in jobs],
         "request_time": [micros(job.place_time) for job in jobs],
-        "pickup_after": [micros(job.spec.pickup_after) if job.spec.HasField("pickup_after") else None for job in jobs],
-        "persons": [job.spec.load.persons for job in jobs],
+        "pickup_after": _times(pickups, "after"),
         "recorded_courier_id": [job.courier_id or None for job in jobs],
         "recorded_state": [job.end_reason or None for job in jobs],
         "recorded_distance_m": [float(job.trip_distance_metres) for job in jobs],
         "recorded_fare_minor": _where(done, [job.fare.total.minor_units for job in jobs]),
         "recorded_pay_minor": _where(done, [job.pay.total.minor_units for job in jobs]),
         "recorded_tip_minor": [job.money.tip_minor_units for job in jobs],
+        "recorded_assign_time": _times(jobs, "assign_time"),
+        "recorded_arrive_time": _times(pickups, "arrive_time"),
+        "recorded_pickup_time": _times(pickups, "end_time"),
+        "recorded_end_time": _times(jobs, "end_time"),
     }
-    for name, stamp in TIMES.items():
-        columns[name] = [micros(getattr(job, stamp)) if job.HasField(stamp) else None for job in jobs]
     columns["recorded_dropoff_time"] = _where(done, columns["recorded_end_time"])
-    for end in ("pickup", "dropoff"):
-        for axis in ("latitude", "longitude"):
-            columns[f"{end}_{axis}"] = [getattr(getattr(job.spec, end).position, axis) for job in jobs]
+    for job in jobs:
+        for name, value in _demand(job).items():
+            columns.setdefault(name, []).append(value)
     return table_of(REQUESTS, columns)
+
+
+def _demand(job: job_pb.Job) -> dict[str, Any]:
+    """Return the columns that quotes and requests share. A second attempt or a return is no demand.
+
+    Raises LookupError for a job without stops, or of an unknown kind.
+    """
+    dropoff = next((stop for stop in job.stops if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF), job.stops[-1])
+    return {"kind": KINDS[job.kind], "persons": job.stops[0].loaded.persons} | {
+        f"{end}_{axis}": getattr(stop.place.position, axis)
+        for end, stop in (("pickup", job.stops[0]), ("dropoff", dropoff))
+        for axis in ("latitude", "longitude")
+    }
+
+
+def _times(records: Sequence[Any], name: str) -> list[int | None]:
+    """Return a time of each message in microseconds, or None where it is absent."""
+    return [micros(getattr(record, name)) if record.HasField(name) else None for record in records]
 
 
 def _where(mask: Sequence[bool], values: Sequence[Any]) -> list[Any]:
@@ -119,13 +130,7 @@ class LoggedActions:
 
     def quote(self, job: job_pb.Job, now_us: int) -> None:
         """Add a quote."""
-        ends = {
-            f"{end}_{axis}": getattr(getattr(job.spec, end).position, axis)
-            for end in ("pickup", "dropoff")
-            for axis in ("latitude", "longitude")
-        }
-        fields = {"kind": KINDS[job.spec.kind], "persons": job.spec.load.persons, **ends}
-        self._actions.append(Quote(time=now_us, about=job.job_id, person_id=job.client_id, **fields))
+        self._actions.append(Quote(time=now_us, about=job.job_id, person_id=job.client_id, **_demand(job)))
 
     def rate(self, body: events_pb.JobRated, now_us: int) -> None:
         """Add a rating."""

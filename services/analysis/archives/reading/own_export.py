@@ -284,8 +284,8 @@ class History:
             outcome=Outcome.COMPLETED,
             dropoff_us=at_us,
             metres=job.trip_distance_metres,
-            pickup=self._position(job.spec.pickup.position),
-            dropoff=self._position(job.spec.dropoff.position),
+            pickup=self._position(job.stops[0].place.position),
+            dropoff=self._position(job.stops[-1].place.position),
         )
         self._records.trips.append(trip)
 
@@ -343,7 +343,7 @@ def _records(export: Export, position_decimals: int) -> WorkRecords:
     for name in EXPORT_FILES:
         if name not in export:
             raise ArchiveError(f"the export lacks {name}. Give the whole archive.")
-    jobs = {job.job_id: job for job in _lines(export, JOBS, lambda row: _parsed(row, job_pb.Job()))}
+    jobs = {job.job_id: job for job in _lines(export, JOBS, _job)}
     replay = Replay(jobs)
     history = History(replay, position_decimals)
     events = _lines(export, WORK_LOG, lambda row: _parsed(row, events_pb.Event()))
@@ -377,6 +377,12 @@ def _lines(export: Export, name: str, convert: Callable[[Any], T]) -> Iterator[T
 
 def _parsed(row: Any, message: Any) -> Any:
     return ParseDict(row, message, ignore_unknown_fields=True)
+
+
+def _job(row: dict[str, Any]) -> Any:
+    if "spec" in row:
+        raise ValueError("the job is from a version without one list of stops")
+    return _parsed(row, job_pb.Job())
 
 
 def _location(row: dict[str, Any]) -> Location:

@@ -28,7 +28,7 @@ def test_erasure_leaves_no_words_of_a_courier_in_the_price_of_a_change() -> None
     bench.progress("FAILED", stop=1, reason="my knee hurts")
     change = quote(bench, to=dropoff(ELSEWHERE))
     accept(bench, change)
-    assert answer(bench, change).stops[0].reason == "my knee hurts"
+    assert answer(bench, change).stops[1].reason == "my knee hurts"
     rows = {event.sequence: event.SerializeToString() for event in bench.log}
     found = redact(list(rows.items()), Erased("bo", "erased-0123456789abcdef", frozenset()))
     rows.update(zip(found.sequences, found.bodies, strict=True))

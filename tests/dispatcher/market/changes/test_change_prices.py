@@ -12,9 +12,9 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import WAITING
-from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from tests.sizes import costly
@@ -23,7 +23,6 @@ from tests.support.market.changes import accept, answer, dropoff, quote, riding,
 from tests.support.market.operations import BY
 from tests.support.zones import collection, square
 
-PICKUP, DROPOFF = job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF
 METRES = st.integers(300, 12_000)
 STAGES = st.sampled_from(["waiting", "en route", "picked up", "failed stop"])
 DAY = 86_400
@@ -57,16 +56,18 @@ def amounts(bench: Bench) -> tuple[int, int]:
     return prices[0].total.minor_units, prices[1].total.minor_units
 
 
-def by_client(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, int]:
-    moved = {"pickup": pb.Pickup(place=place_at(at))} if kind == PICKUP else {"to": dropoff(at)}
+def by_client(bench: Bench, stop_id: int, at: tuple[float, float]) -> tuple[int, int]:
+    moved = {"pickup": pb.Pickup(place=place_at(at))} if stop_id == PICKUP_ID else {"to": dropoff(at)}
     job = accept(bench, quote(bench, **moved))
     assert state_of(answer(bench, job.change) if state_of(job) == "ASKED" else job) == "MADE"
     return amounts(bench)
 
 
-def by_operator(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, int]:
+def by_operator(bench: Bench, stop_id: int, at: tuple[float, float]) -> tuple[int, int]:
     bench.do(
-        intervention("change_stop", "job", change={"stop": kind, "place": place_at(at), "accept_late": True}, **BY)
+        intervention(
+            "change_stop", "job", change={"stop_id": stop_id, "place": place_at(at), "accept_late": True}, **BY
+        )
     )
     return amounts(bench)
 
@@ -75,9 +76,9 @@ def by_operator(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, 
 @given(STAGES, METRES, METRES, st.floats(0.6, 0.99), st.sampled_from([1.0, 2.0]), st.sampled_from([1.0, 3.0]))
 def test_a_shorter_trip_never_costs_more(stage, ordered, corrected, share, multiplier, later) -> None:
     bench = at_stage(stage, ordered, multiplier)
-    fare, pay = by_operator(bench, DROPOFF, north(corrected))
+    fare, pay = by_operator(bench, DROPOFF_ID, north(corrected))
     surge(bench, later)
-    after = by_client(bench, DROPOFF, north(corrected * share))
+    after = by_client(bench, DROPOFF_ID, north(corrected * share))
     assert after[0] <= fare
     assert after[1] <= pay
     # The operator's goodwill does not become a discount on a shorter trip.
@@ -87,29 +88,30 @@ def test_a_shorter_trip_never_costs_more(stage, ordered, corrected, share, multi
 @costly()
 @given(STAGES, METRES, st.booleans(), st.integers(-6000, 6000), st.integers(10, 6000), st.sampled_from([1.0, 2.0]))
 def test_an_operator_pays_for_an_edit_as_a_client_does(stage, metres, is_pickup, up, east, multiplier) -> None:
-    kind = PICKUP if is_pickup and stage in ("waiting", "en route") else DROPOFF
+    stop_id = PICKUP_ID if is_pickup and stage in ("waiting", "en route") else DROPOFF_ID
     fare, pay = amounts(bench := at_stage(stage, metres, multiplier))
-    asked = by_client(at_stage(stage, metres, multiplier), kind, north(up, east))
-    assert by_operator(bench, kind, north(up, east)) == (min(fare, asked[0]), max(pay, asked[1]))
+    asked = by_client(at_stage(stage, metres, multiplier), stop_id, north(up, east))
+    assert by_operator(bench, stop_id, north(up, east)) == (min(fare, asked[0]), max(pay, asked[1]))
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(
-    ("stage", "kind"), [("waiting", PICKUP), ("en route", PICKUP), ("en route", DROPOFF), ("picked up", DROPOFF)]
+    ("stage", "stop_id"),
+    [("waiting", PICKUP_ID), ("en route", PICKUP_ID), ("en route", DROPOFF_ID), ("picked up", DROPOFF_ID)],
 )
-def test_a_change_and_its_reversal_leave_fare_and_pay_as_they_were(stage: str, kind: int) -> None:
+def test_a_change_and_its_reversal_leave_fare_and_pay_as_they_were(stage: str, stop_id: int) -> None:
     bench = at_stage(stage, 3000, 2.0)
     before = amounts(bench)
     for _ in range(2):
-        assert by_client(bench, kind, north(-6000)) != before
-        assert by_client(bench, kind, HERE if kind == PICKUP else north(3000)) == before
+        assert by_client(bench, stop_id, north(-6000)) != before
+        assert by_client(bench, stop_id, HERE if stop_id == PICKUP_ID else north(3000)) == before
 
 
 def test_a_pickup_that_an_operator_moves_by_5_km_pays_those_5_km() -> None:
     bench = at_stage("en route", 3000)
     fare, pay = amounts(bench)
     longer = amounts(at_stage("waiting", 8000))[1] - pay
-    assert by_operator(bench, PICKUP, north(3000, -3000))[1] >= pay + longer * 0.6
+    assert by_operator(bench, PICKUP_ID, north(3000, -3000))[1] >= pay + longer * 0.6
     assert amounts(bench)[0] == fare
 
 
@@ -157,7 +159,7 @@ def test_a_small_correction_does_not_avoid_the_surge_next_door() -> None:
     bench = at_stage("waiting", 3000)
     surge(bench, 2.0, south_edge=north(20)[0])
     assert (
-        by_client(bench, PICKUP, north(40))[0]
+        by_client(bench, PICKUP_ID, north(40))[0]
         == bench.place("new", pickup=north(40), dropoff=north(3000)).fare.total.minor_units
     )
 
@@ -170,7 +172,7 @@ def test_a_pickup_that_moves_to_less_surge_does_not_pay_for_surge_that_came_late
         for name, offset, multiplier in (("south", -0.004, 3.0), ("north", 0.0, 2.0))
     )
     bench.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(*zones))))
-    assert by_client(bench, PICKUP, north(40)) == before
+    assert by_client(bench, PICKUP_ID, north(40)) == before
 
 
 # --- Quotes whose basis has changed

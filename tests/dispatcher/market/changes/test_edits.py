@@ -8,15 +8,14 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
-from dispatcher.market import queries
-from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, plan_stop, stops_of
+from dispatcher.market.job_model.stops import FIRST, LAST
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from tests.support.kit import START, Bench, intervention, north, place_at, spec, stop
 from tests.support.logs import violations
-from tests.support.market.changes import ELSEWHERE, accept, answer, dropoff, quote, riding, state_of
+from tests.support.market.changes import ELSEWHERE, accept, answer, dropoff, orders_of, quote, riding, state_of
 from tests.support.market.operations import AGREED, BY, to
 
 DOOR = job_pb2.StopDetails(contact_reference="call-1", instructions="Third floor")
@@ -57,32 +56,29 @@ def edit(bench: Bench, number: int, *, replace: bool = False, **fields: object) 
 def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int, by_operator: bool) -> None:
     bench = full_job()
     before, place = copied(bench.job()), place_at(north(METRES[number] + 20))
-    code, expected = queries.stop_code(bench.market, before, number), stops_of(before.spec)
+    code, expected = bench.code(number), orders_of(before)
     expected[number].place.position.CopyFrom(place.position)
     if by_operator:
-        which = plan_stop(StopKey("job", number))
         bench.do(
-            intervention(
-                "change_stop", "job", change={"stop": which.kind, "place": place, "number": which.number}, **BY
-            )
+            intervention("change_stop", "job", change={"stop_id": before.stops[number].stop_id, "place": place}, **BY)
         )
     job = bench.job() if by_operator else edit(bench, number, place=place)
-    assert (stops_of(job.spec), job.fare, job.pay) == (expected, before.fare, before.pay)
-    assert queries.stop_code(bench.market, job, number) == code
+    assert (orders_of(job), job.fare, job.pay) == (expected, before.fare, before.pay)
+    assert bench.code(number) == code
 
 
 @pytest.mark.parametrize("number", METRES)
 def test_new_instructions_keep_the_contact(number: int) -> None:
     details = job_pb2.StopDetails(instructions="Ring twice")
     job = edit(full_job(), number, place=place_at(north(METRES[number])), details=details)
-    found = stops_of(job.spec)[number].details
+    found = orders_of(job)[number].details
     assert (found.contact_reference, found.instructions) == ("call-1", "Ring twice")
 
 
 @pytest.mark.parametrize("number", METRES)
 def test_replace_removes_what_the_request_leaves_out(number: int) -> None:
     job = edit(full_job(), number, replace=True, place=place_at(north(METRES[number])), before=in_s(4500))
-    found = stops_of(job.spec)[number]
+    found = orders_of(job)[number]
     assert (found.before, found.place.label) == (in_s(4500), "")
     assert not any(map(found.HasField, ("details", "service_time")))
     assert micros(found.after) == (START if number == FIRST else 0)
@@ -90,25 +86,25 @@ def test_replace_removes_what_the_request_leaves_out(number: int) -> None:
 
 def test_a_place_that_is_far_away_does_not_get_the_old_label() -> None:
     job = edit(full_job(), LAST, place=place_at(ELSEWHERE))
-    assert (job.spec.dropoff.label, job.spec.content.dropoff) == ("", DOOR)
+    assert (job.stops[LAST].place.label, job.stops[LAST].details) == ("", DOOR)
 
 
 def test_a_new_stop_takes_nothing_from_the_one_that_it_replaces() -> None:
     other = stop(north(1050), details=job_pb2.StopDetails(contact_reference="call-2"))
     for new in (other, stop(ELSEWHERE)):
         bench = full_job()
-        assert list(accept(bench, quote(bench, [new])).spec.stops) == [new]
+        assert orders_of(accept(bench, quote(bench, [new])))[1:LAST] == [new]
 
 
 def test_a_failed_stop_can_be_tried_again_and_again_with_its_load_cash_and_code() -> None:
     first = stop(north(1000), unloaded=PARCEL, details=DOOR, proof=job_pb2.PROOF_KIND_CODE, collect_minor_units=15_000)
     bench = riding(kind=types_pb2.JOB_KIND_DELIVERY, stops=[first])
-    code = queries.stop_code(bench.market, bench.job(), 1)
+    code = bench.code(1)
     for number in (1, 2, 3):
         bench.progress("FAILED", stop=number, reason="nobody there")
         job = answer(bench, accept(bench, quote(bench, [stop(north(1000))])).change)
-        assert list(job.spec.stops) == [first] * (number + 1)
-        assert [record.reason for record in job.stops] == ["nobody there"] * number + [""]
+        assert orders_of(job)[1:LAST] == [first] * (number + 1)
+        assert [record.reason for record in job.stops[1:LAST]] == ["nobody there"] * number + [""]
     with pytest.raises(InvalidField, match="must be at most 0"):
         quote(bench, [first, stop(north(500), unloaded=PARCEL)])
     bench.progress("COMPLETED", stop=4, code=code)
@@ -120,7 +116,7 @@ def test_a_courier_who_has_arrived_at_the_wrong_door_can_arrive_at_the_right_one
     bench = riding()
     bench.progress("ARRIVED_AT_DROPOFF")
     job = answer(bench, accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change)
-    assert (state_of(job), job.HasField("dropoff_arrive_time")) == ("MADE", False)
+    assert (state_of(job), job.stops[LAST].HasField("arrive_time")) == ("MADE", False)
     bench.progress("ARRIVED_AT_DROPOFF")
 
 

@@ -6,42 +6,24 @@ from itertools import product
 
 import pytest
 
-from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
-from dispatcher.market.job_model.stops import LAST, next_stop, places_of, point_of
-from dispatcher.money.accounts import CASH_ON_DELIVERY
+from dispatcher.market.job_model.stops import LAST, is_returning, open_stops, point_of
 from gig.v1 import job_pb2, transparency_service_pb2, types_pb2
 from gig.v1.operations_service_pb2 import Assignment
+from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide, decision_of
 from tests.support.kit import HERE, intervention, north, stop
 from tests.support.phones import PhoneBench
 
-DOOR, BETWEEN = north(4000), north(2000, 1000)
-CODE = job_pb2.PROOF_KIND_CODE
+DELIVERED, RETURNED = job_pb2.JOB_OUTCOME_DELIVERED, job_pb2.JOB_OUTCOME_RETURNED
 AGREED, LATE = transparency_service_pb2.ASSIGNMENT_MODE_AGREED, ("latest", "promise", "reach")
-ONE, TWO = types_pb2.Load(parcels=1), types_pb2.Load(parcels=2)
 
 
-def aboard(follow_up: str, preset: str = "plain", **more: object) -> PhoneBench:
-    text = f'extends = "{preset}"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
-    bench = PhoneBench(policy.parse(text, "test"))
-    bench.online()
-    bench.accept(**{"kind": types_pb2.JOB_KIND_DELIVERY, "dropoff": DOOR, **more})
-    bench.progress("PICKED_UP")
-    return bench
-
-
-def nobody_there(bench: PhoneBench, number: int = 0) -> None:
-    bench.progress("FAILED", stop=number, nobody_there=True)
-
-
-def cash_taken(bench: PhoneBench) -> int:
-    postings = (getattr(getattr(event, event.WhichOneof("body")), "postings", None) for event in bench.log)
-    transfers = (one for found in postings if found is not None for one in found.transfers)
-    return sum(one.minor_units for one in transfers if one.line == CASH_ON_DELIVERY and one.holder_id == "ann")
+def nobody_there(bench: PhoneBench, stop_id: int = 0) -> None:
+    bench.progress("FAILED", stop=stop_id, nobody_there=True)
 
 
 @pytest.mark.sampled
@@ -54,23 +36,23 @@ def test_all_goods_are_delivered_or_returned_with_their_codes_and_cash(
     between = stop(BETWEEN, unloaded=ONE, proof=CODE, collect_minor_units=100)
     bench = aboard(follow_up, load=TWO, stops=[between], proof=CODE, collect_minor_units=2000)
     first = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
-    codes = {at: queries.stop_code(bench.market, bench.job(), number) for at, number in ((BETWEEN, 1), (DOOR, LAST))}
+    codes = {at: bench.code(number) for at, number in ((BETWEEN, 1), (DOOR, LAST))}
     away = dict(zip((BETWEEN, DOOR), absences, strict=True))
     while bench.state() == "PICKED_UP":
-        number = next_stop(bench.job())
-        at = point_of(places_of(bench.job().spec)[number].position)
+        here = open_stops(bench.job())[0]
+        at = point_of(here.place.position)
         bench.drive(at, 600)
         if away.get(at):
             away[at] -= 1
-            nobody_there(bench, max(number, 0))
+            nobody_there(bench, here.stop_id)
             continue
         if at != HERE:
             with pytest.raises(WrongState, match="code"):
-                bench.progress("COMPLETED", stop=max(number, 0))
-        bench.progress("COMPLETED", stop=max(number, 0), code=codes.get(at, ""))
+                bench.progress("COMPLETED", stop=here.stop_id)
+        bench.progress("COMPLETED", stop=here.stop_id, code=codes.get(at, ""))
     job, attempts = bench.job(), 2 if follow_up == "SECOND_ATTEMPT" else 1
     is_returned = max(absences) >= attempts
-    assert (bench.state(), job.follow_up.returned) == ("FAILED" if is_returned else "COMPLETED", is_returned)
+    assert (bench.state(), job.outcome) == (("FAILED", RETURNED) if is_returned else ("COMPLETED", DELIVERED))
     assert cash_taken(bench) == sum(cash for cash, times in zip((100, 2000), absences, strict=True) if times < attempts)
     added = job.follow_up
     assert bench.balances() == (first[1] + added.pay_minor_units, first[0] + added.fare_minor_units)
@@ -89,7 +71,7 @@ def test_a_return_costs_as_much_as_a_round_trip_and_waiting_at_both_ends_is_paid
         report(bench)
         bench.restart()
     assert bench.balances() == (round_trip.pay.total.minor_units + 2 * 50, round_trip.fare.total.minor_units)
-    assert "returned to the pickup" in decision_of(bench, bench.log[-1].job_failed.decision_id, "ann").sentence
+    assert "were returned" in decision_of(bench, bench.log[-1].job_failed.decision_id, "ann").sentence
 
 
 @pytest.mark.parametrize(
@@ -142,7 +124,7 @@ def test_a_job_with_all_stops_gets_its_follow_ups_within_the_capacity_of_a_share
     bench.place("next", "cleo", kind=types_pb2.JOB_KIND_DELIVERY, pickup=DOOR, dropoff=north(6000))
     assignment = Assignment(courier_id="bo", mode=AGREED, evidence="called", accepted_violations=frozenset(LATE))
     bench.do(intervention("assign_job", "next", operator_id="olga", reason="near", assignment=assignment))
-    while bench.job().follow_up.kind != job_pb2.FOLLOW_UP_KIND_RETURN:
+    while not is_returning(bench.job()):
         bench.drive(DOOR, 600)
         nobody_there(bench)
         assert [stop.job_id for stop in queries.courier(bench.market, "bo").plan] == ["job", "next", "next"]

@@ -17,6 +17,7 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.explain.privacy import redact_job_for_courier
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.job_model.stops import DROPOFF_ID, key_of, keys_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2, job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -53,7 +54,7 @@ def without_change(job: job_pb2.Job) -> job_pb2.Job:
 
 
 def plan(bench: Bench) -> list[tuple[str, int, int]]:
-    return [(one.job_id, one.kind, one.number) for one in queries.courier(bench.market, "bo").plan]
+    return [(one.job_id, one.purpose, one.stop_id) for one in queries.courier(bench.market, "bo").plan]
 
 
 # --- before a courier has accepted
@@ -157,7 +158,7 @@ def test_the_courier_sees_the_new_pay_and_agrees_before_the_work_changes() -> No
     assert micros(asked.change.expire_time) == bench.now + span(queries.policy(bench.market).offers.time_to_answer)
     changed = answer(bench, change)
     assert (state_of(changed), changed.fare, changed.pay) == ("MADE", change.after.fare, change.after.pay)
-    assert plan(bench) == [("job", job_pb2.STOP_KIND_BETWEEN, 1), ("job", job_pb2.STOP_KIND_DROPOFF, 0)]
+    assert plan(bench) == [("job", job_pb2.STOP_PURPOSE_BETWEEN, 1), ("job", job_pb2.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
     bench.progress("COMPLETED", stop=1)
     bench.progress("COMPLETED")
     assert bench.job().money.pay_minor_units == change.after.pay.total.minor_units
@@ -206,7 +207,7 @@ def test_a_correction_of_the_door_needs_no_answer_and_costs_nothing() -> None:
     change = quote(bench, to=dropoff(NEXT_DOOR, details=details))
     assert (change.needs_answer, change.fare_difference_minor_units) == (False, 0)
     job = accept(bench, change)
-    assert (state_of(job), job.spec.content.dropoff) == ("MADE", details)
+    assert (state_of(job), job.stops[-1].details) == ("MADE", details)
     assert queries.courier(bench.market, "bo").plan
 
 
@@ -226,10 +227,10 @@ def test_a_stop_that_the_courier_has_reached_stays() -> None:
     bench = riding(stops=[stop(FIRST), stop(THERE)])
     bench.progress("COMPLETED", stop=1)
     change = accept(bench, quote(bench, [], dropoff(ELSEWHERE))).change
-    assert [one.place for one in change.spec.stops] == [place_at(FIRST)]
+    assert [one.place for one in change.stops[1:-1]] == [place_at(FIRST)]
     job = answer(bench, change)
-    assert job.stops[0].HasField("end_time")
-    assert plan(bench) == [("job", job_pb2.STOP_KIND_DROPOFF, 0)]
+    assert job.stops[1].HasField("end_time")
+    assert plan(bench) == [("job", job_pb2.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
 
 
 def test_a_change_that_comes_too_late_is_withdrawn() -> None:
@@ -239,7 +240,7 @@ def test_a_change_that_comes_too_late_is_withdrawn() -> None:
     job = answer(bench, change)
     assert state_of(job) == "WITHDRAWN"
     assert "already reached a stop" in job.change.reason
-    assert job.spec.dropoff == place_at(THERE)
+    assert job.stops[-1].place == place_at(THERE)
 
 
 @pytest.mark.parametrize("end", ["completed", "operator"])
@@ -252,7 +253,10 @@ def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
         by = {"operator_id": "olu", "reason": "wrong house number"}
         bench.do(
             intervention(
-                "change_stop", "job", change={"stop": 2, "place": place_at(NEXT_DOOR), "accept_late": True}, **by
+                "change_stop",
+                "job",
+                change={"stop_id": DROPOFF_ID, "place": place_at(NEXT_DOOR), "accept_late": True},
+                **by,
             )
         )
     assert state_of(bench.job()) == "WITHDRAWN"
@@ -325,7 +329,7 @@ def test_an_open_offer_whose_plan_lacks_a_new_stop_is_accepted_with_that_stop() 
     bench.answer(bench.job("cy's").offer_id)
     assert bench.state("cy's") == "ASSIGNED"
     own = [one[1:] for one in plan(bench) if one[0] == "ann's"]
-    assert own == [(job_pb2.STOP_KIND_BETWEEN, 1), (job_pb2.STOP_KIND_DROPOFF, 0)]
+    assert own == [(job_pb2.STOP_PURPOSE_BETWEEN, 1), (job_pb2.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
 
 
 def test_a_round_that_began_before_a_change_makes_no_offer_of_the_job() -> None:
@@ -391,9 +395,8 @@ def test_after_any_changes_the_plan_is_valid_and_the_log_rebuilds_the_market(cho
             continue
         courier = queries.courier(bench.market, "bo")
         assert {one.job_id for one in courier.plan} == set(courier.job_ids)
-        open_stops = [one.number for one in courier.plan if one.kind == job_pb2.STOP_KIND_BETWEEN]
-        assert open_stops == sorted(open_stops)
         if courier.plan:
+            assert [key_of(one) for one in courier.plan] == keys_of(bench.job())
             checked = checked_plan(bench, "bo", courier.plan)
             names = {one.constraint for one in checked.broken}
             assert not names & {"missing_stop", "pickup_before_dropoff", "capacity_persons"}

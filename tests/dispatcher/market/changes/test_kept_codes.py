@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core.errors import WrongState
-from dispatcher.market import queries
+from dispatcher.market.job_model.stops import route_of
 from gig.v1 import job_pb2
 from tests.support.kit import Bench, stop
 from tests.support.market.changes import accept, answer, quote, riding
@@ -22,8 +22,7 @@ A, B, C = map(door, PLACES)
 
 
 def codes(bench: Bench) -> list[str]:
-    job = bench.job()
-    return [queries.stop_code(bench.market, job, number) for number in range(1, len(job.stops) + 1)]
+    return [bench.code(index) for index in range(1, len(route_of(bench.job())) - 1)]
 
 
 def change(bench: Bench, *stops: job_pb2.Stop) -> list[str]:
@@ -74,6 +73,6 @@ def test_the_courier_completes_a_stop_with_the_code_from_before_the_change() -> 
     a, b, c = codes(bench)
     bench.progress("COMPLETED", stop=1, code=a)
     assert change(bench, C) == ["", c]
-    with pytest.raises(WrongState, match="not the stop 2 code"):
-        bench.progress("COMPLETED", stop=2, code=b)
-    bench.progress("COMPLETED", stop=2, code=c)
+    with pytest.raises(WrongState, match="not the stop 3 code"):
+        bench.progress("COMPLETED", stop=3, code=b)
+    bench.progress("COMPLETED", stop=3, code=c)

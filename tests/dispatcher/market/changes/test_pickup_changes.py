@@ -65,7 +65,7 @@ def test_a_waiting_job_with_a_moved_pickup_costs_as_much_as_a_new_one_from_there
     bench = Bench()
     bench.place()
     job, same = accept(bench, ask(bench, NORTH)), Bench().place(pickup=NORTH)
-    assert (job.spec.pickup, job.fare, job.pay) == (same.spec.pickup, same.fare, same.pay)
+    assert (job.stops[0].place, job.fare, job.pay) == (same.stops[0].place, same.fare, same.pay)
 
 
 def test_the_surge_of_the_new_place_applies() -> None:
@@ -135,16 +135,16 @@ def test_a_reserved_job_with_another_time_is_offered_again() -> None:
     job = accept(bench, ask(bench, in_s=6 * HOUR))
     bench.wait(0)
     (offer,) = queries.reservation_offers(bench.market, "bo")
-    assert offer.jobs[0].pickup_after == job.spec.pickup_after
+    assert offer.jobs[0].pickup_after == job.stops[0].after
 
 
 def test_a_corrected_pickup_keeps_its_time_and_an_open_offer_to_reserve_it() -> None:
     bench = Bench(scheduling())
     bench.online()
-    wanted_us = micros(scheduled(bench).spec.pickup_after)
+    wanted_us = micros(scheduled(bench).stops[0].after)
     bench.wait(0)
     job = accept(bench, ask(bench, (HERE[0] + 0.0002, HERE[1])))
-    assert (micros(job.spec.pickup_after), reservation_state(bench)) == (wanted_us, "OFFERED")
+    assert (micros(job.stops[0].after), reservation_state(bench)) == (wanted_us, "OFFERED")
 
 
 def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> None:

@@ -8,20 +8,21 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.market import Market, queries
+from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.money.ledger_check import check_ledger
-from gig.v1 import job_pb2
 from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at
 from tests.support.logs import violations
 
-PICKUP, DROPOFF = job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF
 FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)
 
 
-def move(bench: Bench, place: tuple[float, float], stop: int = DROPOFF, **more: object) -> list:
+def move(bench: Bench, place: tuple[float, float], stop: int = DROPOFF_ID, **more: object) -> list:
     reason = {"operator_id": "olu", "reason": "wrong house number"}
     live = Phone(more.pop("seen", None))
     return bench.do(
-        intervention("change_stop", "job", change={"stop": stop, "place": place_at(place), **more}, live=live, **reason)
+        intervention(
+            "change_stop", "job", change={"stop_id": stop, "place": place_at(place), **more}, live=live, **reason
+        )
     )
 
 
@@ -81,7 +82,7 @@ def test_an_open_offer_is_withdrawn_because_its_terms_are_out_of_date() -> None:
     assert offer.pay == bench.job().pay.total
 
 
-@pytest.mark.parametrize(("steps", "stop"), [(["ARRIVED"], PICKUP), (["PICKED_UP", "COMPLETED"], DROPOFF)])
+@pytest.mark.parametrize(("steps", "stop"), [(["ARRIVED"], PICKUP_ID), (["PICKED_UP", "COMPLETED"], DROPOFF_ID)])
 def test_a_stop_that_the_courier_has_reached_stays(steps, stop) -> None:
     bench = Bench()
     bench.assign()
@@ -122,7 +123,7 @@ def test_the_money_and_the_log_of_a_corrected_job_are_right() -> None:
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
 
 
-@pytest.mark.parametrize("stop", [PICKUP, DROPOFF])
+@pytest.mark.parametrize("stop", [PICKUP_ID, DROPOFF_ID])
 def test_later_steps_use_the_new_place_like_a_market_that_never_knew_the_old_one(stop: int) -> None:
     bench = Bench()
     bench.assign()

@@ -207,7 +207,9 @@ class _Phone:
     def deadline_us(self, job_id: str) -> int:
         """Return the policy's deadline, counted from the last contact or the expected drop-off, whichever is later."""
         stops = queries.courier(self.bench.market, "bo").plan
-        expected = next(stop for stop in stops if stop.job_id == job_id and stop.kind == job_pb2.STOP_KIND_DROPOFF)
+        expected = next(
+            stop for stop in stops if stop.job_id == job_id and stop.purpose == job_pb2.STOP_PURPOSE_DROPOFF
+        )
         rule = queries.policy(self.bench.market).jobs.lost_contact
         return max(self.heard_us, micros(expected.expected_time), self.resumed_us) + span(rule.end_after)
 

@@ -18,13 +18,28 @@ from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import LogChecker
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.loads import load_changes
-from dispatcher.market.job_model.stops import FIRST, is_open, key_of, keys_of, stops_of
+from dispatcher.market.job_model.stops import (
+    PICKUP,
+    StopKey,
+    key_of,
+    keys_of,
+    route_of,
+    stop_of,
+)
 from dispatcher.money.ledger_check import LedgerCheck
-from gig.v1 import events_pb2
+from gig.v1 import events_pb2, job_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from tests.sizes import Size, costly
 from tests.support.kit import Bench
 
+BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
+# Every constraint that an operator can accept, and some that nobody can.
+CONSTRAINTS = frozenset(
+    {
+        *("vehicle", "zone", "skills", "reach", "excluded", "shift_end", "latest", "promise", "ride", "reserved"),
+        *("capacity_persons", "capacity_parcels", "capacity_weight_g"),
+    }
+)
 PSEUDONYM = "erased-0123456789abcdef"
 # What a run counts besides the kinds of events.
 _FEATURES: dict[str, Callable[[events_pb2.Event], object]] = {
@@ -88,19 +103,22 @@ class Model(RuleBasedStateMachine):
         jobs = queries.jobs(self.bench.market)
         for courier in queries.couriers(self.bench.market).values():
             plan, held = [key_of(one) for one in courier.plan], [jobs[job_id] for job_id in courier.job_ids]
-            changes = {key: load for job in held for key, load in zip(keys_of(job), load_changes(job), strict=True)}
+            changes = {
+                StopKey(job.job_id, stop.stop_id, stop.purpose): load
+                for job in held
+                for stop, load in zip(route_of(job), load_changes(job), strict=True)
+            }
             for job in held:
-                left = [key for key in keys_of(job) if is_open(job, key.number)]
-                assert [key for key in plan if key.job_id == job.job_id] == left
+                assert [key for key in plan if key.job_id == job.job_id] == keys_of(job)
             assert len(plan) == len({*plan}) <= len(changes)
             done = [load for key, load in changes.items() if key not in plan]
             aboard = [sum(column) for column in zip((0, 0, 0), *done, strict=True)]
             room = courier.profile.capacity
-            has_failed = any(record.failed for job in held for record in job.stops)
+            has_failed = any(stop.state == job_pb2.STOP_STATE_FAILED for job in held for stop in job.stops)
             for key in [None, *plan]:
                 aboard = [before + more for before, more in zip(aboard, changes.get(key, (0, 0, 0)), strict=True)]
                 assert min(aboard) >= 0
-                if key is None or key.number == FIRST or not has_failed:
+                if key is None or key.purpose == PICKUP or not has_failed:
                     assert min(map(sub, (room.persons, room.parcels, room.weight_grams), aboard)) >= 0
 
     @invariant()
@@ -109,7 +127,7 @@ class Model(RuleBasedStateMachine):
         for courier in queries.couriers(self.bench.market).values():
             free_us = 0
             for planned in courier.plan:
-                ordered = stops_of(self.bench.job(planned.job_id).spec)[key_of(planned).number]
+                ordered = stop_of(self.bench.job(planned.job_id), planned.stop_id)
                 begun_us = micros(planned.expected_time)
                 # Rounds compute in floating point.
                 assert begun_us >= max(free_us, micros(ordered.after)) - 1000

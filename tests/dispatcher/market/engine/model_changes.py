@@ -12,7 +12,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import HELD, TERMINAL
-from dispatcher.market.job_model.stops import stops_passed
+from dispatcher.market.job_model.stops import route_of, stops_passed
 from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
 from dispatcher.money.prices import WAITING
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -22,6 +22,7 @@ from gig.v1.courier_service_pb2 import AnswerChangeRequest
 from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import LatLng, place_at, stop
+from tests.support.market.changes import orders_of
 
 NEAR = st.tuples(st.floats(40.74, 40.77), st.floats(-73.99, -73.96))
 KINDS = ("add", "correct", "drop-off", "remove", "reverse", "deadline", "pickup", "now", "soon", "later")
@@ -44,13 +45,13 @@ def between_reached(job: job_pb2.Job) -> int:
 
 
 def change_request(job: job_pb2.Job, wish: Wish, now_us: int) -> Command:
-    left, at = tuple(map(copied, job.spec.stops[between_reached(job) :])), job.spec.dropoff.position
+    left, at = orders_of(job)[1 + between_reached(job) : -1], job.stops[-1].place.position
     added = stop(wish.place, loaded=types_pb2.Load(persons=wish.persons))
     stops = {"add": (added, *left), "remove": left[1:], "reverse": left[::-1]}
     dropoffs = {
         "correct": pb.Dropoff(place=place_at((at.latitude + 0.0003, at.longitude))),
         "drop-off": pb.Dropoff(place=place_at(wish.place)),
-        "deadline": pb.Dropoff(place=job.spec.dropoff, before=timestamp(now_us + 1200 * SECOND)),
+        "deadline": pb.Dropoff(place=job.stops[-1].place, before=timestamp(now_us + 1200 * SECOND)),
     }
     pickups = {
         what: pb.Pickup(after=timestamp(now_us + in_s * SECOND))
@@ -110,19 +111,20 @@ class ChangeRules(Model):
         if after.change.state == MADE:
             self._check_made(before, "at once")
         else:
-            assert (after.change.state, after.change.needs_answer, after.spec) == (ASKED, True, before.spec)
+            assert (after.change.state, after.change.needs_answer, after.stops) == (ASKED, True, before.stops)
 
     def _check_made(self, before: job_pb2.Job, how: str) -> None:
         """The job is what was quoted, at the quoted prices, and stops that the courier has reached stay."""
         after, done = self.bench.job(before.job_id), between_reached(before)
         self.reached[f"change made {how}"] += 1
-        assert (after.spec, _amounts(after)) == (before.change.spec, _amounts(before.change.after))
-        assert (after.stops[:done], after.spec.stops[:done]) == (before.stops[:done], before.spec.stops[:done])
-        if (after.spec.pickup, after.spec.pickup_after) != (before.spec.pickup, before.spec.pickup_after):
+        assert (orders_of(after), _amounts(after)) == (orders_of(before.change), _amounts(before.change.after))
+        assert route_of(after)[1 : done + 1] == route_of(before)[1 : done + 1]
+        pickup = before.stops[0]
+        if (after.stops[0].place, after.stops[0].after) != (pickup.place, pickup.after):
             self.reached["pickup changed"] += 1
-            assert not before.HasField("arrive_time")
-            assert not before.HasField("pickup_time")
-        assert (between_reached(after), len(after.stops)) == (done, len(after.spec.stops))
+            assert not pickup.HasField("arrive_time")
+            assert not pickup.HasField("end_time")
+        assert between_reached(after) == done
 
     @rule(which=st.integers(0, 5), wish=WISHES, agrees=st.booleans())
     def client_changes_job(self, which, wish, agrees):

@@ -39,7 +39,7 @@ class ReservationRules(Model):
 
     def reservation_goes_on(self, chance: Random) -> None:
         """Give the earliest reservation back, or take some of its steps. Its courier may end other jobs first."""
-        for job in sorted(self._reserved(), key=lambda job: micros(job.spec.pickup_after))[:1]:
+        for job in sorted(self._reserved(), key=lambda job: micros(job.stops[0].after))[:1]:
             names = {"courier_id": job.reservation.courier_id, "job_id": job.job_id}
             if chance.random() < 0.1:
                 self._try(Command(GiveBackReservationRequest(**names)))

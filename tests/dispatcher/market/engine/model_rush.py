@@ -18,7 +18,7 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.job_model.stops import FIRST, LAST, key_of, next_stop
+from dispatcher.market.job_model.stops import LAST, PICKUP_ID, key_of, open_stops
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb
@@ -27,20 +27,14 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.operations_service_pb2 import Assignment, SettleAccountRequest
 from gig.v1.oversight_service_pb2 import SetBlockRequest, SetZonesRequest
 from matching.solve.round import solve
+from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS
 from tests.dispatcher.market.engine.model_changes import KINDS, ChangeRules, Wish
 from tests.dispatcher.market.engine.model_reservations import ReservationRules
+from tests.dispatcher.market.engine.model_stops import StopRules
 from tests.support.kit import LatLng, intervention, place_at, spec, stop
 from tests.support.zones import collection, square
 
 CHANCE = st.randoms(use_true_random=True)
-BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
-# Every constraint that an operator can accept, and some that nobody can.
-CONSTRAINTS = frozenset(
-    {
-        *("vehicle", "zone", "skills", "reach", "excluded", "shift_end", "latest", "promise", "ride", "reserved"),
-        *("capacity_persons", "capacity_parcels", "capacity_weight_g"),
-    }
-)
 # The western third of the area in which jobs begin.
 WEST = square(-73.99, 40.74, 0.01, name="west", rule="surge_override", multiplier=1.0)
 PARK = square(-73.984, 40.746, 0.004, name="park", rule="no_entry", vehicles=["car"])
@@ -55,10 +49,10 @@ def load_of(size: int) -> types_pb2.Load:
     return types_pb2.Load(persons=size, parcels=size, weight_grams=1000 * size)
 
 
-class RushRules(ChangeRules, ReservationRules):
+class RushRules(ChangeRules, ReservationRules, StopRules):
     @rule(chance=CHANCE)
     def rush(self, chance: Random, steps: int = 12) -> None:
-        """Take random steps, and check the log, the capacity and the schedule after each."""
+        """Take random steps, and check the market after each."""
         weights: dict[Callable[[Random], None], int] = {
             self._client_orders: 8,
             self._round: 10,
@@ -76,9 +70,16 @@ class RushRules(ChangeRules, ReservationRules):
             self._go_online(name, chance)
         for step in chance.choices(list(weights), list(weights.values()), k=steps):
             step(chance)
-            self.the_log_breaks_no_invariant()
-            self.plans_are_complete_and_capacity_is_never_exceeded()
-            self.plans_follow_the_schedule()
+            self.check_step()
+
+    def check_step(self) -> None:
+        """Check the log, the plans and the stops within a rule that takes many steps."""
+        self.the_log_breaks_no_invariant()
+        self.plans_are_complete_and_capacity_is_never_exceeded()
+        self.plans_follow_the_schedule()
+        self.stops_keep_their_id_purpose_cash_proof_and_contact()
+        self.an_attempt_has_the_cash_proof_contact_and_code_of_its_first_stop()
+        self.the_outcome_agrees_with_the_state_and_the_stops()
 
     def _in(self, seconds: int) -> object:
         return timestamp(self.bench.now + seconds * SECOND)
@@ -151,18 +152,21 @@ class RushRules(ChangeRules, ReservationRules):
         if courier is None or not courier.plan:
             return
         job_id = key_of(chance.choice(courier.plan) if chance.random() < 0.7 else courier.plan[0]).job_id
-        number = next_stop(self.bench.job(job_id))
+        job = self.bench.job(job_id)
+        stop_id, last_id = open_stops(job)[0].stop_id, job.stops[LAST].stop_id
         steps = {
-            FIRST: ["ARRIVED", *["PICKED_UP"] * 8, "FAILED"],
-            LAST: ["ARRIVED_AT_DROPOFF", "COMPLETED", "COMPLETED", "FAILED"],
-        }.get(number, ["ARRIVED", "COMPLETED", "FAILED", "FAILED", "ARRIVED_AT_DROPOFF"])
+            PICKUP_ID: ["ARRIVED", *["PICKED_UP"] * 8, "FAILED"],
+            last_id: ["ARRIVED_AT_DROPOFF", "COMPLETED", "COMPLETED", "FAILED"],
+        }.get(stop_id, ["ARRIVED", "COMPLETED", "FAILED", "FAILED", "ARRIVED_AT_DROPOFF"])
         step = chance.choice(steps)
-        nobody_there = step == "FAILED" and number != FIRST and chance.random() < 0.7
-        self._report(step, job_id, courier.courier_id, 0 if "DROPOFF" in step else max(number, 0), nobody_there)
+        nobody_there = step == "FAILED" and stop_id != PICKUP_ID and chance.random() < 0.7
+        if "DROPOFF" in step or (stop_id in (PICKUP_ID, last_id) and chance.random() < 0.5):
+            stop_id = 0
+        self._report(step, job_id, courier.courier_id, stop_id, nobody_there)
 
-    def _report(self, step: str, job_id: str, name: str, number: int = 0, nobody_there: bool = False) -> None:
+    def _report(self, step: str, job_id: str, name: str, stop_id: int = 0, nobody_there: bool = False) -> None:
         try:
-            self.bench.progress(step, job_id, name, number, nobody_there=nobody_there)
+            self.bench.progress(step, job_id, name, stop_id, nobody_there=nobody_there)
         except DispatchError as error:
             self.reached[error.reason] += 1
 
@@ -183,14 +187,14 @@ class RushRules(ChangeRules, ReservationRules):
         assignment = Assignment(courier_id=name, mode=mode, evidence="on the phone", accepted_violations=CONSTRAINTS)
         agreed = copied(assignment)
         agreed.mode = pb.ASSIGNMENT_MODE_AGREED
-        kind = chance.choice([job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF])
+        stop_id = chance.choice(job.stops).stop_id
         interventions = [
             *[intervention("assign_job", job.job_id, assignment=assignment, **BY_OPERATOR)] * 3,
             intervention("reassign_job", job.job_id, assignment=assignment, **BY_OPERATOR),
             intervention(
                 "change_stop",
                 job.job_id,
-                change={"stop": kind, "place": place_at(near(chance)), "accept_late": True},
+                change={"stop_id": stop_id, "place": place_at(near(chance)), "accept_late": True},
                 **BY_OPERATOR,
             ),
             *[intervention("hand_over_job", job.job_id, assignment=agreed, **BY_OPERATOR)] * 3,

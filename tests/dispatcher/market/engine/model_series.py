@@ -37,7 +37,7 @@ class SeriesRules(Model):
         """Return the pickup times of the jobs that series have placed, by series and date."""
         placed = {}
         for job in (event.job_placed.job for event in self.bench.log if event.job_placed.job.series_id):
-            at_us = micros(job.spec.pickup_after)
+            at_us = micros(job.stops[0].after)
             placed.setdefault((job.series_id, _date(at_us)), []).append(at_us)
         return placed
 

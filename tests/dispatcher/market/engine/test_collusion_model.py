@@ -16,6 +16,8 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import HELD
+from dispatcher.market.job_model.orders import fill_order
+from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.state.changes import ASKED
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -90,7 +92,7 @@ class Collusion(Model):
     def _job(self, which: int) -> job_pb2.Job:
         """Return one of the latest jobs, those of the courier first."""
         jobs = [*reversed(queries.jobs(self.bench.market).values())]
-        jobs = [job for job in jobs if job.state in HELD] or jobs or [job_pb2.Job(job_id="gone")]
+        jobs = [job for job in jobs if job.state in HELD] or jobs or [fill_order(job_pb2.Job(job_id="gone"), spec())]
         return jobs[which % len(jobs)]
 
     @rule(
@@ -156,9 +158,9 @@ class Collusion(Model):
         job = self._job(which)
         for wait_s, step, of_stop, ago_s in reports:
             self.wait(wait_s, 0)
-            number = next((n for n, one in enumerate(job.stops, 1) if of_stop and not one.HasField("end_time")), 0)
+            stop_id = next((one.stop_id for one in open_stops(job) if of_stop), 0)
             occurred = timestamp(self.bench.now - ago_s * SECOND) if ago_s else None
-            self._report(job.job_id, step, stop=number, occurred_time=occurred)
+            self._report(job.job_id, step, stop=stop_id, occurred_time=occurred)
 
     @rule(seconds=SECONDS | st.just(15 * 86_400), jitter_m=st.integers(-90, 90))
     def wait(self, seconds: int, jitter_m: int) -> None:

@@ -106,7 +106,7 @@ def test_a_promise_beyond_the_latest_time_is_no_limit(seconds: int) -> None:
     bench.online()
     events = bench.market.decide(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), bench.now)
     job = next(event.job_placed.job for event in events if event.HasField("job_placed"))
-    job.spec.dropoff_before.seconds = job.promise_time.seconds = seconds
+    job.stops[-1].before.seconds = job.promise_time.seconds = seconds
     bench.take(events)
     assert bench.round()[1].offer_made.offer.courier_id == "bo"
 

@@ -49,7 +49,7 @@ def test_an_offer_is_complete_and_has_a_reason() -> None:
     assert job.trip_distance_metres > 0
     assert job.trip_duration.seconds > 0
     assert job.destination_area
-    assert [stop.kind for stop in offer.plan] == [job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF]
+    assert [stop.purpose for stop in offer.plan] == [job_pb2.STOP_PURPOSE_PICKUP, job_pb2.STOP_PURPOSE_DROPOFF]
     assert offer.make_time.seconds <= offer.plan[0].expected_time.seconds < offer.plan[1].expected_time.seconds
     assert offer.policy_version == 1
     assert offer.expire_time.seconds - offer.make_time.seconds == 20
@@ -349,7 +349,8 @@ REPORTED = {
 
 def test_each_reported_step_advances_the_job() -> None:
     names = {name.removeprefix("PROGRESS_STEP_") for name in courier_pb.ProgressStep.keys()}  # noqa: SIM118 - an enum
-    assert names - {"UNSPECIFIED"} == REPORTED.keys()
+    # The steps after a failed stop are in test_after_nobody_there.py.
+    assert names - {"UNSPECIFIED", "TRY_AGAIN", "RETURN"} == REPORTED.keys()
     for step, (before, after) in REPORTED.items():
         bench = Bench()
         bench.assign()

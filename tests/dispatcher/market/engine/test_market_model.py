@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
+from itertools import product
 from random import Random
 
 import pytest
@@ -18,6 +19,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
+from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.policy import load
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -38,8 +40,10 @@ from gig.v1.operations_service_pb2 import (
 from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetPolicyRequest
 from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 from matching.solve.round import solve
+from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS
 from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
-from tests.dispatcher.market.engine.model_rush import BY_OPERATOR, CHANCE, CONSTRAINTS, WEST, RushRules
+from tests.dispatcher.market.engine.model_doors import REPORTERS, DoorRules
+from tests.dispatcher.market.engine.model_rush import CHANCE, WEST
 from tests.dispatcher.market.engine.model_series import SeriesRules
 from tests.support.kit import Bench, call_by, intervention, place_at, spec, stop
 from tests.support.market.agreement import check_records_agree
@@ -54,7 +58,7 @@ CAR = types_pb2.VEHICLE_TYPE_CAR
 CLOCKS = ("waiting", "to_pickup", "at_pickup", "with_job")
 
 
-class MarketModel(RushRules, SeriesRules):
+class MarketModel(DoorRules, SeriesRules):
     jobs = Bundle("jobs")
     count = 0
 
@@ -152,7 +156,7 @@ class MarketModel(RushRules, SeriesRules):
         held = queries.couriers(self.bench.market).get(courier)
         if held is not None and held.plan:
             first = held.plan[0]
-            progress = courier_pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.number)
+            progress = courier_pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.stop_id)
             progress.reason = f"words of {courier}"
             if late_s is not None:
                 progress.occurred_time.CopyFrom(timestamp(self.bench.now - late_s * SECOND))
@@ -167,7 +171,7 @@ class MarketModel(RushRules, SeriesRules):
         else:
             self._try(Command(what(courier_id=courier)))
 
-    @rule(job=jobs, courier=COURIERS, step=STEPS, number=st.sampled_from([0, 0, 1, 2]))
+    @rule(job=jobs, courier=COURIERS, step=STEPS, number=st.sampled_from([0, 0, 1, 2, PICKUP_ID, DROPOFF_ID]))
     def meddle(self, job, courier, step, number):
         with contextlib.suppress(DispatchError):
             self.bench.progress(step, job, courier, stop=number)
@@ -236,7 +240,7 @@ class MarketModel(RushRules, SeriesRules):
     def operator_changes_job(self, job, kind):
         self._try(intervention(kind, job, **BY_OPERATOR))
 
-    @rule(job=jobs, stop=st.sampled_from([1, 2]), place=NEAR, accept_late=st.booleans())
+    @rule(job=jobs, stop=st.sampled_from([PICKUP_ID, DROPOFF_ID, 1]), place=NEAR, accept_late=st.booleans())
     def operator_changes_stop(self, job, stop, place, accept_late):
         """Correct a place. The fare never rises by it, and the pay never falls."""
         before = queries.jobs(self.bench.market).get(job)
@@ -245,7 +249,7 @@ class MarketModel(RushRules, SeriesRules):
             intervention(
                 "change_stop",
                 job,
-                change={"stop": stop, "place": place_at(place), "accept_late": accept_late},
+                change={"stop_id": stop, "place": place_at(place), "accept_late": accept_late},
                 **BY_OPERATOR,
             )
         )
@@ -431,5 +435,26 @@ def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions(s
         model.teardown()
         if all(reached[name] for name in wanted):
             break
+    if size.is_full:
+        assert [name for name in wanted if not reached[name]] == []
+
+
+def test_closed_doors_lead_to_attempts_returns_corrections_and_handovers(size):
+    choices = product(("TRY_AGAIN", "RETURN"), REPORTERS, ("with", "without"))
+    wanted = {
+        *(f"{step} by the {by} {has} a place" for step, by, has in choices),
+        *(f"nobody there by the {by}" for by in REPORTERS),
+        *(f"{name} corrected" for name in ("failed stop", "second attempt", "return")),
+        *(f"handover before the {name}" for name in ("drop-off", "second attempt", "return")),
+        *job_pb2.JobOutcome.keys(),
+        "attempt with cash and code",
+    }
+    reached = Counter()
+    for seed in range(size(1, 30)):
+        model, chance = MarketModel(reached), Random(seed)
+        model.open("shared" if seed % 2 else "plain", on_account=seed % 3 == 0, on_roads=False, wave=0, chance=chance)
+        for _ in range(4):
+            model.delivery_meets_closed_doors(chance)
+        model.teardown()
     if size.is_full:
         assert [name for name in wanted if not reached[name]] == []

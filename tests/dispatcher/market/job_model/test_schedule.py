@@ -11,16 +11,17 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market import queries
-from dispatcher.market.job_model.stops import FIRST, LAST, field_of, stops_of, with_stops
+from dispatcher.market.job_model.orders import field_of, fill_order
+from dispatcher.market.job_model.stops import FIRST, LAST
 from dispatcher.market.queries.logged_trips import trips_of_log
 from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, snapshot_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import Dropoff, QuoteChangeRequest
-from tests.support.kit import HERE, START, Bench, north, spec, stop
+from tests.support.kit import START, Bench, north, spec, stop
 from tests.support.logs import violations
-from tests.support.market.changes import accept, answer, dropoff, quote
+from tests.support.market.changes import accept, answer, dropoff, orders_of, quote
 from tests.support.market.plans import checked_plan
 
 HOUR = 3600 * SECOND
@@ -30,12 +31,21 @@ ARRIVAL = {FIRST: ("ARRIVED", 0), 1: ("ARRIVED", 1), LAST: ("ARRIVED_AT_DROPOFF"
 END = {FIRST: ("PICKED_UP", 0), 1: ("COMPLETED", 1), LAST: ("COMPLETED", 0)}
 
 
+def delivery(stops: list[job_pb2.Stop]) -> job_pb2.JobSpec:
+    """Return the order of these stops. The first and the last one have only a place and times."""
+    ends = {
+        end if field.name == "place" else f"{end}_{field.name}": value
+        for end, index in (("pickup", FIRST), ("dropoff", LAST))
+        for field, value in stops[index].ListFields()
+    }
+    return job_pb2.JobSpec(kind=DELIVERY, stops=stops[1:LAST], **ends)
+
+
 def order(number: int = FIRST, *, between: bool = True, **ordered: object) -> job_pb2.JobSpec:
     """Return a delivery over 3 km, with these fields at one of its stops."""
-    plain = spec(HERE, north(3000), kind=DELIVERY, stops=[stop(north(1500))] if between else [])
-    stops = stops_of(plain)
+    stops = [stop(north(metres)) for metres in ((0, 1500, 3000) if between else (0, 3000))]
     stops[number].MergeFrom(job_pb2.Stop(**ordered))
-    return with_stops(plain, stops)
+    return delivery(stops)
 
 
 def place(bench: Bench, job: job_pb2.JobSpec, job_id: str = "job") -> job_pb2.Job:
@@ -259,14 +269,17 @@ STOPS = st.lists(
 
 @given(STOPS)
 def test_a_spec_holds_any_list_of_stops(stops: list[job_pb2.Stop]) -> None:
-    stops[FIRST].details.instructions, stops[LAST].proof = "at the back", job_pb2.PROOF_KIND_PHOTO
-    assert stops_of(with_stops(order(), stops)) == stops
+    wanted = delivery(stops)
+    wanted.content.pickup.instructions = stops[FIRST].details.instructions = "at the back"
+    wanted.proof = stops[LAST].proof = job_pb2.PROOF_KIND_PHOTO
+    wanted.load.parcels = stops[FIRST].loaded.parcels = 2
+    assert orders_of(fill_order(job_pb2.Job(), wanted)) == stops
 
 
 @given(STOPS, st.sampled_from(["plain", "shared"]))
 def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[job_pb2.Stop], preset: str) -> None:
     stops[FIRST].place.CopyFrom(spec().pickup)
-    bench = accepted(with_stops(order(), stops), preset)
+    bench = accepted(delivery(stops), preset)
     job, plan = bench.job(), queries.courier(bench.market, "bo").plan
     offer = next(event.offer_made.offer for event in bench.log if event.HasField("offer_made"))
     checked = checked_plan(bench, "bo", plan)

@@ -7,7 +7,7 @@ import pytest
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.market import Market, queries
+from dispatcher.market import Market
 from dispatcher.market.job_model.stops import FIRST
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
@@ -31,7 +31,7 @@ def pick_up(bench: Bench, code: str, late_s: int = 0) -> None:
 
 
 def code_of(bench: Bench) -> str:
-    return queries.stop_code(bench.market, bench.job(), FIRST)
+    return bench.code(FIRST)
 
 
 def test_the_pickup_needs_the_code_of_the_job() -> None:
@@ -52,7 +52,7 @@ def test_a_late_report_with_the_code_counts_from_the_time_of_the_pickup() -> Non
     bench = assigned()
     bench.wait(600)
     pick_up(bench, code_of(bench), late_s=60)
-    assert bench.job().pickup_time == timestamp(bench.now - 60 * SECOND)
+    assert bench.job().stops[0].end_time == timestamp(bench.now - 60 * SECOND)
 
 
 def test_the_code_stays_the_same_and_is_in_no_record() -> None:

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.times import duration
 from dispatcher.explain.decisions import explain
+from dispatcher.market.job_model.orders import fill_order
 from dispatcher.money import ledger
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import Served, Surge, price_job, served_fare
@@ -49,7 +50,7 @@ def test_the_client_pays_up_to_the_last_served_stop(by: str, steps: list[str], l
     bench = after(*steps)
     end(bench, by)
     job = bench.job()
-    way = sum(record.distance_metres + record.duration.seconds for record in job.stops[:legs])
+    way = sum(record.distance_metres + record.duration.seconds for record in job.stops[1 : legs + 1])
     assert job.money.fare_minor_units == 200 + way + 60 + 150 < job.fare.total.minor_units
     assert job.money.tax_minor_units == ledger.tax_inside(job.money.fare_minor_units, 1000)
     assert job.money.pay_minor_units == job.pay.total.minor_units
@@ -75,7 +76,8 @@ def test_client_and_courier_each_see_the_calculation_of_their_own_amount() -> No
 @given(st.lists(st.integers(0, 900), min_size=5, max_size=5), st.integers(1, 300), st.data())
 def test_the_served_part_never_costs_more_than_the_quote(rates: list[int], surge: int, data: st.DataObject) -> None:
     tariff = policy_pb2.Tariff(**dict(zip(("base", "per_km", "per_minute", "per_stop", "minimum"), rates, strict=True)))
-    job = job_pb2.Job(spec={"stops": [{}, {}]}, trip_distance_metres=3000, trip_duration={"seconds": 600})
+    job = job_pb2.Job(trip_distance_metres=3000, trip_duration={"seconds": 600})
+    fill_order(job, job_pb2.JobSpec(stops=[{}, {}]))
     in_dollars = rates_of(tariff, "USD")
     price_job(job, in_dollars, in_dollars, policy_pb2.Policy(currency_code="USD"), Surge(surge))
     served = Served(*data.draw(st.tuples(st.integers(0, 3000), st.integers(0, 700), st.integers(1, 2))))

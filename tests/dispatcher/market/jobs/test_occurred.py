@@ -135,7 +135,7 @@ def steps_of(plan: list[job_pb2.PlanStop], arrive: bool) -> list[tuple[str, str]
     """Return (job, step) for the stops of a plan, in order."""
     found = []
     for stop in plan:
-        if stop.kind == job_pb2.STOP_KIND_PICKUP:
+        if stop.purpose == job_pb2.STOP_PURPOSE_PICKUP:
             found += [(stop.job_id, "ARRIVED")] * arrive + [(stop.job_id, "PICKED_UP")]
         else:
             found.append((stop.job_id, "COMPLETED"))
@@ -229,7 +229,7 @@ def test_the_time_that_counts_is_always_within_the_bounds(gaps, claims, seen, of
     known = sightings(*((start + second * SECOND, place) for second, place in seen))
     for step, gap, claim in zip(("ARRIVED", "PICKED_UP", "COMPLETED"), gaps, claims, strict=True):
         job = bench.job()
-        earlier = max(micros(stamp) for stamp in (job.assign_time, job.arrive_time, job.pickup_time))
+        earlier = max(micros(stamp) for stamp in (job.assign_time, job.stops[0].arrive_time, job.stops[0].end_time))
         bench.now += gap * SECOND
         device_us = bench.now + (claim - offset_s) * SECOND
         (event, *_) = report(
@@ -250,10 +250,10 @@ def test_the_time_that_counts_is_always_within_the_bounds(gaps, claims, seen, of
         if counts_us < bench.now and known.times_us.size <= 2:
             assert first_possible_us(known, *stop, counts_us, bench.now, reach_of(chosen)) == counts_us
     job = bench.job()
-    assert micros(job.arrive_time) <= micros(job.pickup_time) <= micros(job.end_time) <= bench.now
+    assert micros(job.stops[0].arrive_time) <= micros(job.stops[0].end_time) <= micros(job.end_time) <= bench.now
     if presence:
         least_s = (float(great_circle_m(*map(np.array, (*HERE, *THERE)))) - 300.0) / 40.0
-        ridden_us = micros(job.end_time) - micros(job.pickup_time)
+        ridden_us = micros(job.end_time) - micros(job.stops[0].end_time)
         assert ridden_us >= least_s * SECOND or micros(job.end_time) == bench.now
     assert violations(bench.log) == []
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()

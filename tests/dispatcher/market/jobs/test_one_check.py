@@ -80,11 +80,7 @@ def correcting(bench, wanted, rule) -> None:
     wrong.place.CopyFrom(place_at(OUTSIDE))
     bench.place(stops=[wrong])
     rule()
-    bench.do(
-        intervention(
-            "change_stop", "job", change={"stop": job_pb2.STOP_KIND_BETWEEN, "place": wanted.place, "number": 1}, **BY
-        )
-    )
+    bench.do(intervention("change_stop", "job", change={"stop_id": 1, "place": wanted.place}, **BY))
 
 
 # With the field that an error names. A request that only accepts a quote has none.

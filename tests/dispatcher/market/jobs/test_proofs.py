@@ -9,7 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
-from dispatcher.market import Market, queries
+from dispatcher.market import Market
 from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.jobs.proofs import MAX_PROOFS
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -52,12 +52,12 @@ def test_a_job_is_completed_only_with_the_kind_of_proof_that_it_requires(require
 
 def test_a_code_can_be_the_proof() -> None:
     bench = aboard(job_pb2.PROOF_KIND_CODE)
-    code = queries.stop_code(bench.market, bench.job(), LAST)
+    code = bench.code(LAST)
     with pytest.raises(WrongState, match="needs its drop-off code"):
         bench.progress("COMPLETED")
     progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_COMPLETED", code=code)
     bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
-    assert (bench.state(), queries.stop_code(bench.market, bench.job(), LAST)) == ("COMPLETED", "")
+    assert (bench.state(), bench.code(LAST)) == ("COMPLETED", "")
 
 
 def test_the_courier_can_add_a_few_files_between_pickup_and_end() -> None:

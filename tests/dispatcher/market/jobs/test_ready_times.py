@@ -86,7 +86,7 @@ def test_the_market_learns_each_kitchen_and_door_across_a_snapshot() -> None:
     bench.market = Market.restore(bench.market.snapshot())
     assert [estimate_s(bench, shop) for shop in (SLOW, FAST, north(900))] == pytest.approx([1200, 240, 600], abs=100)
     job, new = bench.place(kind=DELIVERY), market().place(kind=DELIVERY)
-    assert job.usual_dropoff_duration.seconds == pytest.approx(120, abs=20)
+    assert job.stops[-1].usual_duration.seconds == pytest.approx(120, abs=20)
     assert (job.fare.total, job.pay.total) == (new.fare.total, new.pay.total)
     bench.wait(29 * 86_400)
     bench.online("cy")

@@ -77,7 +77,7 @@ def test_a_late_report_brings_back_a_job_that_nobody_holds(meanwhile: Meanwhile,
     bench.progress("COMPLETED", occurred_time=timestamp(start + 500 * SECOND))
     job = bench.job()
     assert (bench.state(), job.courier_id, bench.courier_state()) == ("COMPLETED", "bo", "FREE")
-    assert [micros(at) - start for at in (job.arrive_time, job.pickup_time)] == [0, 60 * SECOND]
+    assert [micros(at) - start for at in (job.stops[0].arrive_time, job.stops[0].end_time)] == [0, 60 * SECOND]
     assert bench.balances() == (pay, job.fare.total.minor_units)
     assert not bench.reviews()
     bench.check_replays()

@@ -9,7 +9,7 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model.stops import LAST
+from dispatcher.market.job_model.stops import DROPOFF_ID, LAST
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, START, THERE, Bench, place_at, stop
 from tests.support.market.offers import sharing
@@ -40,20 +40,20 @@ def under_way(**spec: object) -> Bench:
 
 def plan(bench: Bench) -> list[tuple[str, int]]:
     stops = queries.courier(bench.market, "bo").plan
-    return [(job_pb2.StopKind.Name(one.kind).removeprefix("STOP_KIND_"), one.number) for one in stops]
+    return [(job_pb2.StopPurpose.Name(one.purpose).removeprefix("STOP_PURPOSE_"), one.stop_id) for one in stops]
 
 
 def test_a_ride_with_two_way_points_is_served_in_order() -> None:
     bench = under_way(**RIDE)
-    assert plan(bench) == [("BETWEEN", 1), ("BETWEEN", 2), ("DROPOFF", 0)]
+    assert plan(bench) == [("BETWEEN", 1), ("BETWEEN", 2), ("DROPOFF", DROPOFF_ID)]
     bench.wait(60)
     bench.progress("ARRIVED", stop=1)
     bench.progress("COMPLETED", stop=1)
-    assert plan(bench) == [("BETWEEN", 2), ("DROPOFF", 0)]
+    assert plan(bench) == [("BETWEEN", 2), ("DROPOFF", DROPOFF_ID)]
     bench.progress("COMPLETED", stop=2)
     bench.progress("COMPLETED")
     assert bench.state() == "COMPLETED"
-    assert [micros(one.end_time) for one in bench.job().stops] == [START + 60 * SECOND] * 2
+    assert [micros(one.end_time) for one in bench.job().stops[1:]] == [START + 60 * SECOND] * 3
 
 
 def test_the_trip_and_the_price_cover_every_leg() -> None:
@@ -64,7 +64,7 @@ def test_the_trip_and_the_price_cover_every_leg() -> None:
         for number, (start, end) in enumerate([(HERE, FIRST), (FIRST, SECOND_STOP), (SECOND_STOP, THERE)])
     ]
     assert over.trip_distance_metres == sum(leg.trip_distance_metres for leg in legs) > direct.trip_distance_metres
-    assert [one.distance_metres for one in over.stops] == [leg.trip_distance_metres for leg in legs[:2]]
+    assert [one.distance_metres for one in over.stops[1:]] == [leg.trip_distance_metres for leg in legs]
     assert over.fare.total.minor_units >= direct.fare.total.minor_units
 
 
@@ -81,7 +81,7 @@ def test_one_failed_stop_does_not_end_the_job() -> None:
     bench = under_way(**ROUND)
     pay = bench.job().pay.total.minor_units
     bench.progress("FAILED", stop=1, reason="nobody at home")
-    assert (bench.job().stops[0].failed, bench.job().stops[0].reason) == (True, "nobody at home")
+    assert (bench.job().stops[1].state, bench.job().stops[1].reason) == (job_pb2.STOP_STATE_FAILED, "nobody at home")
     bench.progress("COMPLETED", stop=2)
     bench.progress("COMPLETED")
     assert bench.state() == "COMPLETED"
@@ -100,9 +100,9 @@ def test_stops_are_reported_in_order_and_once() -> None:
     with pytest.raises(WrongState, match="stop 1 comes before stop 2"):
         bench.progress("COMPLETED", stop=2)
     bench.progress("COMPLETED", stop=1)
-    with pytest.raises(WrongState, match="stop 1 already has this report"):
+    with pytest.raises(WrongState, match="stop 1 is already marked as served"):
         bench.progress("COMPLETED", stop=1)
-    with pytest.raises(InvalidField, match="must be at most 2"):
+    with pytest.raises(InvalidField, match="must be the id of a stop of job 'job': 100, 1, 2, 200"):
         bench.progress("COMPLETED", stop=3)
 
 
@@ -119,10 +119,10 @@ def test_a_stop_with_a_proof_must_be_reported_with_it() -> None:
         bench.progress("COMPLETED")
     with pytest.raises(WrongState, match="ask for it at stop 1"):
         bench.progress("COMPLETED", stop=1)
-    code = queries.stop_code(bench.market, bench.job(), 1)
-    assert code != queries.stop_code(bench.market, bench.job(), LAST)
+    code = bench.code(1)
+    assert code != bench.code(LAST)
     bench.progress("COMPLETED", stop=1, code=code)
-    assert queries.stop_code(bench.market, bench.job(), 1) == ""
+    assert bench.code(1) == ""
     bench.progress("COMPLETED")
 
 
@@ -178,7 +178,7 @@ def test_a_courier_waits_until_a_stop_can_be_served_and_stays_as_long_as_the_cli
     bench = under_way(stops=[stop(FIRST, after=timestamp(opens), service_time=duration(600 * SECOND))])
     first, last = queries.courier(bench.market, "bo").plan
     assert micros(first.expected_time) == opens
-    leg = span(bench.job().trip_duration) - span(bench.job().stops[0].duration) - span(bench.job().stop_duration)
+    leg = span(bench.job().trip_duration) - span(bench.job().stops[1].duration) - span(bench.job().stop_duration)
     assert micros(last.expected_time) == pytest.approx(opens + 600 * SECOND + leg, abs=2 * SECOND)
 
 
@@ -194,7 +194,7 @@ def test_a_rider_joins_between_the_stops_of_another_ride() -> None:
     bench.place("cy's", client_id="cy", pickup=FIRST, dropoff=SECOND_STOP)
     bench.round()
     offer = queries.offers(bench.market)[bench.job("cy's").offer_id]
-    assert [(one.job_id, one.kind) for one in offer.plan][-1] == ("ann's", job_pb2.STOP_KIND_DROPOFF)
+    assert [(one.job_id, one.purpose) for one in offer.plan][-1] == ("ann's", job_pb2.STOP_PURPOSE_DROPOFF)
     assert len(offer.plan) == 4
     bench.answer(offer.offer_id)
     checked = checked_plan(bench, "bo", queries.courier(bench.market, "bo").plan)

@@ -83,7 +83,7 @@ def test_a_long_delay_schedules_the_job_and_it_can_expire_again() -> None:
     bench = Bench()
     job = expired(bench)
     retry(bench, job, 3 * HOUR)
-    assert (bench.state(), bench.job().spec.pickup_after) == ("SCHEDULED", later(3))
+    assert (bench.state(), bench.job().stops[0].after) == ("SCHEDULED", later(3))
     for _ in range(2):
         bench.wait(3 * HOUR)
     assert bench.state() == "EXPIRED"

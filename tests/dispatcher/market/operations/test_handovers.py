@@ -8,7 +8,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model.stops import LAST, key_of
+from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, route_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
@@ -39,13 +39,9 @@ def aboard(stops: int = 0, done: int = 0, preset: str = "plain", bench: Bench | 
     assign(bench, mode=AGREED)
     bench.progress("PICKED_UP")
     for number in range(1, done + 1):
-        bench.progress("COMPLETED", stop=number, code=code(bench, number))
+        bench.progress("COMPLETED", stop=number, code=bench.code(number))
     bench.wait(60)
     return bench
-
-
-def code(bench: Bench, number: int) -> str:
-    return queries.stop_code(bench.market, bench.job(), number)
 
 
 def hand_over(bench: Bench, courier_id: str = "cy", share: float | None = None, **more: object) -> None:
@@ -69,20 +65,20 @@ def paid(bench: Bench) -> dict[str, int]:
 def test_the_next_courier_finishes_the_job_with_the_same_codes_and_fare(preset, stops, done, couriers) -> None:
     bench = aboard(stops, done, preset)
     fare, pay = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
-    codes = [code(bench, number) for number in (*range(done + 1, stops + 1), LAST)]
+    codes = [bench.code(number) for number in (*range(done + 1, stops + 1), LAST)]
     for turn, name in enumerate(couriers, 1):
         share = (done + turn / 3) / (stops + 1)
         bench.online(name, between(HERE, END, share), capacity=parcels(stops + 1 - done))
         hand_over(bench, name, share)
-        plan = [key_of(one).number for one in queries.courier(bench.market, name).plan]
-        assert plan == [*range(done + turn, stops + turn + 1), LAST]
+        plan = [one.stop_id for one in queries.courier(bench.market, name).plan]
+        assert plan == [stops + turn, *range(done + 1, stops + 1), DROPOFF_ID]
         assert (bench.state(), bench.job().courier_id, bench.courier_state()) == ("PICKED_UP", name, "FREE")
         bench.wait(60)
         bench.progress("COMPLETED", courier_id=name, stop=plan[0])
     with pytest.raises(NotYours):
         bench.progress("COMPLETED", code=codes[-1])
-    for number, given in zip(plan[1:], codes, strict=True):
-        bench.progress("COMPLETED", courier_id=name, stop=max(number, 0), code=given)
+    for stop_id, given in zip(plan[1:], codes, strict=True):
+        bench.progress("COMPLETED", courier_id=name, stop=stop_id, code=given)
     amounts = paid(bench)
     assert amounts.pop("ann") == fare
     assert sum(amounts.values()) == bench.job().money.pay_minor_units >= pay
@@ -123,10 +119,10 @@ def test_a_full_vehicle_takes_over_after_its_own_drop_off() -> None:
     assign(bench, "own", courier_id="cy", mode=AGREED)
     bench.progress("PICKED_UP", "own", "cy")
     hand_over(bench)
-    assert [tuple(key_of(one)) for one in queries.courier(bench.market, "cy").plan] == [
-        ("own", LAST),
+    assert [(one.job_id, one.stop_id) for one in queries.courier(bench.market, "cy").plan] == [
+        ("own", DROPOFF_ID),
         ("job", 1),
-        ("job", LAST),
+        ("job", DROPOFF_ID),
     ]
     paid(bench)
 
@@ -137,7 +133,7 @@ def test_a_handover_that_is_still_open_goes_to_a_third_courier_at_the_same_place
         bench.online(name)
     hand_over(bench, share=0.1)
     hand_over(bench, "di")
-    assert [one.place.position for one in bench.job().spec.stops][:-1] == [place_at(between(HERE, END, 0.1)).position]
+    assert [one.place.position for one in route_of(bench.job())[1:-2]] == [place_at(between(HERE, END, 0.1)).position]
     paid(bench)
 
 
@@ -154,7 +150,7 @@ def test_the_stop_of_a_handover_cannot_be_left_out_and_costs_the_client_nothing(
     bench = aboard()
     bench.online("cy")
     hand_over(bench, share=0.1)
-    with pytest.raises(WrongState, match="keep this stop"):
+    with pytest.raises(WrongState, match="keep the stop of the handover"):
         bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": (stop(END),)})))
     with pytest.raises(WrongState, match="without its load"):
         bench.progress("FAILED", courier_id="cy", stop=1)

@@ -15,6 +15,7 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import sentence_of
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market
+from dispatcher.market.job_model.stops import DROPOFF_ID
 from gig.v1 import events_pb2, job_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.operations_service_pb2 import AdmitCourierRequest, Assignment
@@ -28,7 +29,7 @@ CANCEL = intervention("cancel_job", "job", **OLU)
 MOVE = intervention(
     "change_stop",
     "job",
-    change={"stop": job_pb2.STOP_KIND_DROPOFF, "place": place_at((40.77, -73.96)), "accept_late": True},
+    change={"stop_id": DROPOFF_ID, "place": place_at((40.77, -73.96)), "accept_late": True},
     **OLU,
 )
 TO_ED = Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")

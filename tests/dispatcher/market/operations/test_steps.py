@@ -124,7 +124,7 @@ def test_an_operator_records_other_ends_and_a_closing_shift_ends_with_them(befor
     [
         ({"occurred_time": timestamp(1)}, "previous step"),
         ({"occurred_time": timestamp(2**51)}, "at most"),
-        ({"number": 2}, "has 1 stop"),
+        ({"number": 2}, "must be the id of a stop"),
     ],
 )
 def test_a_step_at_an_impossible_time_or_stop_is_refused(more, text) -> None:
@@ -141,7 +141,8 @@ def test_an_operator_records_that_nobody_was_there_and_that_the_goods_are_back()
     record(bench, "PICKED_UP")
     record(bench, "FAILED", nobody_there=True)
     record(bench)
-    assert (bench.job().follow_up.returned, bench.job().ended_by, bench.held()) == (True, job_pb2.ACTOR_OPERATOR, 0)
+    assert bench.job().outcome == job_pb2.JOB_OUTCOME_RETURNED
+    assert (bench.job().ended_by, bench.held()) == (job_pb2.ACTOR_OPERATOR, 0)
     assert bench.balances()[0] == bench.job().pay.total.minor_units
 
 

@@ -17,6 +17,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.stops import DROPOFF_ID
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2
@@ -205,11 +206,11 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
     if at_stop:
         bench.progress(at_stop, stop=1)
     ENDS[end](bench)
-    due = {one.number: one.amount.minor_units for one in cash_due(bench.job())}
+    due = {one.stop_id: one.amount.minor_units for one in cash_due(bench.job())}
     assert due.pop(1, 0) == (0 if at_stop == "FAILED" else 1000)
-    assert due == {0: 2500 + pays_cash * (bench.job().fare.total.minor_units + 250)}
+    assert due == {DROPOFF_ID: 2500 + pays_cash * (bench.job().fare.total.minor_units + 250)}
     is_served = at_stop == "COMPLETED" or (end != "cancelled" and at_stop != "FAILED")
-    cash = is_served * 1000 + (end != "cancelled") * due[0]
+    cash = is_served * 1000 + (end != "cancelled") * due[DROPOFF_ID]
     is_open = on_account or pays_cash
     expected = {"ann": cash + is_open * legs_of(bench, "ann"), "bo": is_open * legs_of(bench, "bo") - cash}
     assert balances(bench) == {person_id: amount for person_id, amount in expected.items() if amount}
@@ -272,7 +273,7 @@ def test_a_change_keeps_the_cash_on_delivery_unless_it_sets_another_amount(sent:
     bench = picked_up(collect_minor_units=2500)
     dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)), collect_minor_units=sent)
     bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff)))
-    assert bench.job().change.spec.collect_minor_units == due
+    assert bench.job().change.stops[-1].collect_minor_units == due
 
 
 @pytest.mark.parametrize(("follow_up", "cash"), [("RETURN", 1000), ("SECOND_ATTEMPT", 3500)])

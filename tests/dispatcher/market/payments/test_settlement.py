@@ -127,7 +127,7 @@ def test_a_drop_off_that_moves_to_a_waiting_courier_is_no_trip() -> None:
     if bench.job().change.state == ASKED:
         answer = ChangeAnswer(job_id="job", change_id=bench.job().change.change_id, answer="ANSWER_ACCEPT")
         bench.do(Command(AnswerChangeRequest(courier_id="bo", answer=answer)))
-    assert bench.job().spec.dropoff == place_at(THERE)
+    assert bench.job().stops[-1].place == place_at(THERE)
     bench.stay(600)
     bench.progress("FAILED")
     assert bench.balances() == (0, 0)

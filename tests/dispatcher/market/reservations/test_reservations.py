@@ -65,7 +65,7 @@ def test_a_confirmed_job_becomes_the_courier_s_next_job_in_time():
     assert bench.courier_state() == "FREE"
     until_pickup(bench, 10 * MINUTE)
     assert (bench.state(), bench.job().courier_id, bench.courier_state()) == ("ASSIGNED", "bo", "TO_PICKUP")
-    assert micros(bench.job().announced_pickup_time) >= micros(bench.job().spec.pickup_after)
+    assert micros(bench.job().announced_pickup_time) >= micros(bench.job().stops[0].after)
 
 
 def test_the_timeline_names_the_reservation_as_the_reason_for_the_offer():
@@ -88,9 +88,9 @@ def test_the_offer_ahead_of_time_is_complete_and_leaves_time_to_answer():
     bench.wait(0)
     (offer,) = queries.reservation_offers(bench.market, "bo")
     assert offer.pay == job.pay.total
-    assert offer.jobs[0].pickup_after == job.spec.pickup_after
+    assert offer.jobs[0].pickup_after == job.stops[0].after
     assert micros(offer.expire_time) == bench.now + 1800 * SECOND
-    assert offer.plan[0].expected_time == job.spec.pickup_after
+    assert offer.plan[0].expected_time == job.stops[0].after
     assert [other.courier_id for other in offer.reason.alternatives] == ["cy"]
     assert bench.courier_state() == "FREE"
 
@@ -170,7 +170,7 @@ def test_a_courier_reserves_a_job_tonight_and_does_it_in_the_shift_of_tomorrow()
     bench = Bench(scheduling())
     begin_shift(bench, bench.now + HOUR * SECOND)
     job = reserved(bench)
-    assert micros(job.reservation.next_time) == micros(job.spec.pickup_after) - HOUR * SECOND
+    assert micros(job.reservation.next_time) == micros(job.stops[0].after) - HOUR * SECOND
     bench.wait(HOUR)
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     until_pickup(bench, HOUR)
@@ -183,7 +183,7 @@ def test_a_courier_reserves_a_job_tonight_and_does_it_in_the_shift_of_tomorrow()
 def test_a_courier_whose_shift_ends_before_the_pickup_can_confirm_with_a_longer_one():
     bench = Bench(scheduling())
     bench.online()
-    pickup_us = micros(reserved(bench).spec.pickup_after)
+    pickup_us = micros(reserved(bench).stops[0].after)
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     until_pickup(bench, HOUR)
     begin_shift(bench, pickup_us - SECOND)
@@ -225,7 +225,7 @@ def test_couriers_get_no_job_that_makes_them_late_for_a_reserved_one():
     bench.round()
     (offer,) = queries.offers(bench.market).values()
     assert offer.jobs[0].job_id == "short"
-    assert offer.reserved_pickup_time == bench.job().spec.pickup_after
+    assert offer.reserved_pickup_time == bench.job().stops[0].after
     assert "You reach the job that you have reserved for" in sentences.offer(offer, ENGLISH.in_zone(UTC))
 
 

@@ -118,7 +118,7 @@ def test_a_change_keeps_a_window_hard_unless_it_says_otherwise(sent: dict[str, b
     bench = Bench()
     bench.place(**window("dropoff", 900, hard=True))
     later = pb.Dropoff(before=timestamp(START + 1_800 * SECOND), **sent)
-    assert accept(bench, quote(bench, to=later)).spec.hard_dropoff_window is is_hard
+    assert accept(bench, quote(bench, to=later)).stops[-1].hard_window is is_hard
 
 
 def test_a_ride_that_is_planned_for_a_busy_courier_is_offered_before_it_expires() -> None:

@@ -10,8 +10,9 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.job_model.stops import PICKUP_ID
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2, types_pb2
+from gig.v1 import types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
@@ -43,7 +44,7 @@ def stop_sharing(bench: Bench) -> None:
 
 def move_pickup(bench: Bench) -> None:
     place = place_at(at(10))
-    bench.do(intervention("change_stop", "a", change={"stop": job_pb2.STOP_KIND_PICKUP, "place": place}, **BY_OPERATOR))
+    bench.do(intervention("change_stop", "a", change={"stop_id": PICKUP_ID, "place": place}, **BY_OPERATOR))
 
 
 def come_back_by_bicycle(bench: Bench) -> None:

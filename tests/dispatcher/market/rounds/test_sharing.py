@@ -9,12 +9,13 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.languages.reasons import sentence
 from dispatcher.market import PositionDelta, queries
+from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.market import Rounds
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
-from gig.v1.job_pb2 import STOP_KIND_DROPOFF as DROPOFF
-from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
+from gig.v1.job_pb2 import STOP_PURPOSE_DROPOFF as DROPOFF
+from gig.v1.job_pb2 import STOP_PURPOSE_PICKUP as PICKUP
 from gig.v1.oversight_service_pb2 import SetBlockRequest
 from matching.solve.round import solve
 from tests.support.kit import Bench, north, place_at
@@ -38,7 +39,7 @@ def riding(**changes: object) -> Bench:
 
 
 def plan(bench: Bench) -> list[tuple[str, int]]:
-    return [(stop.job_id, stop.kind) for stop in queries.courier(bench.market, "bo").plan]
+    return [(stop.job_id, stop.purpose) for stop in queries.courier(bench.market, "bo").plan]
 
 
 def test_a_second_rider_joins_if_the_first_promise_is_kept() -> None:
@@ -47,15 +48,15 @@ def test_a_second_rider_joins_if_the_first_promise_is_kept() -> None:
     bench.round()
     offer = queries.offers(bench.market)[bench.job("cy's").offer_id]
     assert offer.courier_id == "bo"
-    assert (offer.plan[0].job_id, offer.plan[0].kind) == ("cy's", PICKUP)
+    assert (offer.plan[0].job_id, offer.plan[0].purpose) == ("cy's", PICKUP)
     bench.answer(offer.offer_id)
     assert sorted(plan(bench)) == sorted([("cy's", PICKUP), ("ann's", DROPOFF), ("cy's", DROPOFF)])
     for stop in queries.courier(bench.market, "bo").plan:
-        if stop.kind == DROPOFF:
+        if stop.purpose == DROPOFF:
             assert micros(stop.expected_time) <= micros(bench.job(stop.job_id).promise_time)
     direct = span(bench.job("ann's").trip_duration)
     arrives = next(s for s in queries.courier(bench.market, "bo").plan if s.job_id == "ann's").expected_time
-    assert micros(arrives) - micros(bench.job("ann's").pickup_time) <= 1.5 * direct
+    assert micros(arrives) - micros(bench.job("ann's").stops[0].end_time) <= 1.5 * direct
 
 
 def test_no_rider_joins_if_the_first_ride_would_be_too_long() -> None:
@@ -86,7 +87,7 @@ def test_two_deliveries_from_one_kitchen_are_offered_together() -> None:
     events = bench.round()
     made = [event.offer_made.offer for event in events if event.HasField("offer_made")]
     assert [len(offer.jobs) for offer in made] == [2]
-    assert [stop.kind for stop in made[0].plan] == [PICKUP, PICKUP, DROPOFF, DROPOFF]
+    assert [stop.purpose for stop in made[0].plan] == [PICKUP, PICKUP, DROPOFF, DROPOFF]
     assert events[0].round_settled.bundled == 1
 
 
@@ -171,7 +172,8 @@ def test_a_zone_can_bar_types_of_vehicles() -> None:
 
 
 def stops(*rows: tuple[str, int]) -> list[job_pb2.PlanStop]:
-    return [job_pb2.PlanStop(job_id=job_id, kind=kind) for job_id, kind in rows]
+    ids = {PICKUP: PICKUP_ID, DROPOFF: DROPOFF_ID}
+    return [job_pb2.PlanStop(job_id=job_id, stop_id=ids[purpose], purpose=purpose) for job_id, purpose in rows]
 
 
 def test_a_plan_check_lists_each_violated_constraint_with_its_amount() -> None:

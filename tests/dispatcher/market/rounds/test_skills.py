@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.market import Market, PositionDelta
+from dispatcher.market.job_model.stops import keys_of, plan_stop
 from dispatcher.market.rounds.columns import skill_columns
-from gig.v1 import job_pb2
 from matching.filters.evaluation import LaterCheck
 from matching.filters.plan_check import check_plan
 from matching.filters.registry import EligibilityFilter
@@ -97,7 +97,7 @@ def test_a_checked_plan_counts_the_skills_that_the_courier_lacks(lacking: int) -
     assert opened is not None
     found = check_plan(opened.problem, 0, np.array([0]), np.array([0, 1])).violations
     assert [found_.amount for found_ in found if found_.constraint.name == "skills"] == ([lacking] if lacking else [])
-    stops = [job_pb2.PlanStop(job_id="job-0", kind=kind) for kind in (1, 2)]
+    stops = [plan_stop(key) for key in keys_of(bench.job("job-0"))]
     answer = checked_plan(bench, "courier-0", stops)
     assert sum(v.constraint == "skills" for v in answer.broken) == bool(lacking)
 

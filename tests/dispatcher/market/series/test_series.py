@@ -100,8 +100,8 @@ def test_the_windows_of_all_stops_move_with_the_date() -> None:
     )
     bench.wait(10 * DAY)
     job = jobs(bench)[-1]
-    times = [job.spec.pickup_after, job.spec.stops[0].before, job.spec.stops[1].after]
-    times += [job.spec.dropoff_after, job.spec.dropoff_before]
+    times = [job.stops[0].after, job.stops[1].before, job.stops[2].after]
+    times += [job.stops[-1].after, job.stops[-1].before]
     assert [local(micros(one)) for one in times] == [
         *("Fri 11-24 20:00", "Fri 11-24 21:00", "Fri 11-24 21:30", "Sat 11-25 06:00", "Sat 11-25 07:00")
     ]
@@ -330,7 +330,7 @@ def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> No
             bench.do(change or Command(ChangeSeriesRequest(series_id="run", **repeated(value))))
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
     assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
-    placed = [micros(job.spec.pickup_after) for job in jobs(bench)]
+    placed = [micros(job.stops[0].after) for job in jobs(bench)]
     assert len(placed) == len(set(placed))
     # Only a change can add a pickup before one that is placed already.
     for start, end in pairwise([*changed_at, len(placed)]):

@@ -179,14 +179,14 @@ def test_each_date_of_the_count_has_one_job_unless_its_client_skips_or_cancels_i
                 skipped.add(value)
             elif step == "change":
                 change(bench, "FREQ=DAILY;COUNT=6", f"2023-11-15T{value:02}:{len(bench.log) % 40:02}")
-            elif step == "cancel" and jobs(bench) and micros(jobs(bench)[-1].spec.pickup_after) > bench.now:
+            elif step == "cancel" and jobs(bench) and micros(jobs(bench)[-1].stops[0].after) > bench.now:
                 cancel(bench)
                 cancelled.add(jobs(bench)[-1].job_id)
             elif step == "restart":
                 bench.market = Market.restore(bench.market.snapshot())
     assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
     run(bench)
-    days = {job.job_id: int(local(micros(job.spec.pickup_after))[7:9]) for job in jobs(bench)}
+    days = {job.job_id: int(local(micros(job.stops[0].after))[7:9]) for job in jobs(bench)}
     assert set(days.values()) == set(range(15, 21)) - skipped
     standing = [day for job_id, day in days.items() if job_id not in cancelled]
     assert len(standing) == len(set(standing))

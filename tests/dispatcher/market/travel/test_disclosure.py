@@ -18,6 +18,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import for_anyone
 from dispatcher.market import queries
+from dispatcher.market.job_model.stops import PICKUP_ID
 from dispatcher.market.queries.tracking import JobCouriers
 from dispatcher.market.state.positions import PositionDelta
 from geo.positions.live_index import LiveIndex
@@ -78,7 +79,7 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
                 intervention(
                     "change_stop",
                     "job",
-                    change={"stop": job_pb2.STOP_KIND_PICKUP, "place": place, "accept_late": True},
+                    change={"stop_id": PICKUP_ID, "place": place, "accept_late": True},
                     live=Phone(seen),
                     **by,
                 )

@@ -34,10 +34,10 @@ def waits(day: Day) -> dict[str, dict[tuple[str, int], list[float]]]:
                     found[since[0]][since[2]].append((now - since[1]) / SECOND)
                 since = None
             elif kind == "offer_answered" and body.outcome == DECLINED and waiting:
-                at = day.jobs[offered[body.offer_id].jobs[0].job_id].spec.pickup.position
+                at = day.jobs[offered[body.offer_id].jobs[0].job_id].stops[0].place.position
                 since = "declined", now, (area_cell(at.latitude, at.longitude), now // HOUR_US % 24)
             elif kind == "job_completed" and waiting:
-                at = day.jobs[body.job_id].spec.dropoff.position
+                at = day.jobs[body.job_id].stops[-1].place.position
                 since = "completed", now, (area_cell(at.latitude, at.longitude), now // HOUR_US % 24)
             elif kind in ("courier_offline", "courier_online") or getattr(body, "outcome", None) == ACCEPTED:
                 since = None

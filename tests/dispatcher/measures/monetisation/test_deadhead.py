@@ -49,7 +49,7 @@ def test_kilometres_with_and_without_a_job(day: Day, reading: Reading) -> None:
             number, job = numbers[body.courier_id], day.jobs[body.job_id]
             driven["on job"] += job.trip_distance_metres
             busy.discard(number)
-            at[number] = (job.spec.dropoff.position.latitude, job.spec.dropoff.position.longitude)
+            at[number] = (job.stops[-1].place.position.latitude, job.stops[-1].place.position.longitude)
         elif kind in ("job_released", "job_cancelled", "job_failed") and body.courier_id in numbers:
             busy.discard(numbers[body.courier_id])
     total = sum(driven.values())

@@ -20,7 +20,7 @@ def test_pay_coupling_is_r_squared_of_pay_on_minutes_and_kilometres(
     rows = [
         (minutes, job.trip_distance_metres / 1000, base)
         for job, minutes, _, base in day.completed()
-        if job.spec.kind == kind
+        if job.kind == kind
     ]
     minutes, km, pay = np.array(rows).T
     design = np.column_stack([np.ones_like(minutes), minutes, km])

@@ -18,7 +18,7 @@ def test_pay_dispersion_is_the_variation_between_similar_jobs(day: Day, reading:
     groups = defaultdict(list)
     for job, minutes, pay, _ in day.completed():
         length = job.trip_distance_metres
-        group = job.spec.kind, half(job, CENTRE[0]), micros(job.end_time) // HOUR_US, length.bit_length()
+        group = job.kind, half(job, CENTRE[0]), micros(job.end_time) // HOUR_US, length.bit_length()
         groups[group].append((pay / (length / 1000), pay / minutes))
     squares, freedom = np.zeros(2), 0
     for members in groups.values():

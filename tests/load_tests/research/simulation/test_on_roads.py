@@ -66,10 +66,10 @@ def test_estimates_and_driving_follow_the_streets(folder, roads, tmp_path) -> No
             completed.append(queries.job(market, event.job_completed.job_id))
     assert len(completed) > 20
     for job in completed:
-        start, end = job.spec.pickup.position, job.spec.dropoff.position
+        start, end = job.stops[0].place.position, job.stops[-1].place.position
         metres, seconds = roads.leg(start.latitude, start.longitude, end.latitude, end.longitude, 0.0)
         assert job.trip_distance_metres == round(metres)
-        assert (micros(job.end_time) - micros(job.pickup_time)) / SECOND == pytest.approx(seconds, abs=0.01)
+        assert (micros(job.end_time) - micros(job.stops[0].end_time)) / SECOND == pytest.approx(seconds, abs=0.01)
 
 
 @pytest.mark.full
@@ -84,11 +84,13 @@ def test_simulated_cyclists_need_the_times_of_their_own_profile(tmp_path) -> Non
     market = Market.new(Roads(roads))
     TraceReplay(market, scenario, lambda _events: None).run()
     jobs = [
-        job for name in scenario.day.requests.ids if (job := queries.jobs(market).get(name)) and job.pickup_time.seconds
+        job
+        for name in scenario.day.requests.ids
+        if (job := queries.jobs(market).get(name)) and job.stops[0].end_time.seconds
     ]
     assert len(jobs) > 5
     for job in jobs:
-        seconds = (micros(job.end_time) - micros(job.pickup_time)) / SECOND
+        seconds = (micros(job.end_time) - micros(job.stops[0].end_time)) / SECOND
         assert job.trip_distance_metres / seconds == pytest.approx(MPS[Profile.BICYCLE], rel=0.02)
 
 

@@ -52,7 +52,7 @@ def test_a_csv_can_have_a_file_of_stops_which_couriers_make_in_order(tmp_path: P
     assert trace.stops["unloaded"].to_pylist() == [2, 1]
     events = list(read_log(replayed(trace, tmp_path / "day.log")))
     (placed,) = [event.job_placed.job for event in events if event.job_placed.job.job_id == "a"]
-    assert placed.spec.load.parcels == 3
+    assert placed.stops[0].loaded.parcels == 3
     reports = [(event.stop_reported, micros(event.time)) for event in events if event.HasField("stop_reported")]
     arrived, completed = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
     assert [(one.stop, one.step) for one, _ in reports] == [(1, arrived), (1, completed), (2, arrived), (2, completed)]

@@ -209,6 +209,7 @@ def test_the_work_log_has_each_kind_of_event_that_can_change_the_measures_of_a_c
         ("work_log.jsonl", lambda text: text.replace("offer_made", "other"), r"sequence \d+ does not follow"),
         ("work_log.jsonl", lambda text: text.replace("2023-11-17", "9023-11-17"), r"sequence \d+ does not follow"),
         ("locations.jsonl", lambda _: "{}\n", "locations.jsonl: line 1 does not fit"),
+        ("jobs.jsonl", lambda _: '{"spec": {}}\n', "jobs.jsonl: line 1 does not fit"),
     ],
 )
 def test_a_damaged_export_is_refused_with_the_place_of_the_damage(

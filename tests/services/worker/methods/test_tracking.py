@@ -13,6 +13,7 @@ from dispatcher.core.messages import descriptor_of, fields_below
 from dispatcher.core.redaction.people import NAMES_PEOPLE
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import queries
+from dispatcher.market.job_model.stops import DROPOFF_ID
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import tracking_pb2 as pb
@@ -52,6 +53,11 @@ class Delivery:
         await self.do(
             intervention("complete_job", "job", operator_id="olu", reason="a test", completion={"step": step, **more})
         )
+
+    async def find_nobody(self, stop_id: int) -> None:
+        await self.step(courier_pb.PROGRESS_STEP_ARRIVED, stop=stop_id)
+        self.wait(1200 * SECOND)
+        await self.step(courier_pb.PROGRESS_STEP_FAILED, stop=stop_id, nobody_there=True)
 
     def wait(self, duration_us: int) -> None:
         self.host.clock.not_before(self.host.clock.now() + duration_us)
@@ -137,3 +143,29 @@ async def test_a_link_rates_once_also_after_the_job_has_left_the_memory_and_ends
     delivery.wait(601 * SECOND)
     with pytest.raises(NotFound):
         await delivery.track()
+
+
+async def test_a_link_shows_the_delivery_again_when_a_second_attempt_replaces_the_return(delivery) -> None:
+    await delivery.place(proof=job_pb2.PROOF_KIND_CODE)
+    await delivery.pick_up()
+    first = await delivery.track()
+    await delivery.find_nobody(DROPOFF_ID)
+    assert not (await delivery.track()).HasField("end_time")
+    await delivery.step(courier_pb.PROGRESS_STEP_TRY_AGAIN)
+    again = await delivery.track()
+    assert (again.state, again.dropoff, again.dropoff_code) == (first.state, first.dropoff, first.dropoff_code)
+    assert all((again.dropoff_code, again.HasField("courier"), again.HasField("expected_time")))
+
+
+async def test_a_link_shows_nothing_of_a_second_attempt_at_another_door(delivery) -> None:
+    await delivery.place(
+        stops=[stop(OTHER_DOOR, proof=job_pb2.PROOF_KIND_CODE, unloaded={"parcels": 1})], load={"parcels": 2}
+    )
+    await delivery.pick_up()
+    own = (await delivery.track()).dropoff
+    await delivery.find_nobody(1)
+    await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED, stop=DROPOFF_ID)
+    await delivery.step(courier_pb.PROGRESS_STEP_TRY_AGAIN, stop=1)
+    shown = await delivery.track()
+    assert (shown.state, shown.dropoff, shown.dropoff_code) == (job_pb2.JOB_STATE_COMPLETED, own, "")
+    assert not shown.HasField("courier")

@@ -1,0 +1,90 @@
+"""After nobody was there, each stop is named by its purpose, shown only to those who need it, and can be erased."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.explain.narrator import Narrator
+from dispatcher.explain.privacy import job_for_courier, job_for_vendor, redact_job_for_courier
+from dispatcher.explain.timeline.entries import entry_of
+from dispatcher.log.ack_log import AckCheck
+from dispatcher.log.privacy.old_positions import coarse, rewrite_places
+from gig.v1 import job_pb2 as job_pb
+from tests.support.kit import Bench, north, place_at
+from tests.support.logs import violations
+
+PRIVATE = (b"Rita", b"Aspirin", b"Elm Street")
+
+
+def returning() -> Bench:
+    """Return a market with a failed drop-off, a removed second attempt at another address, and an open return."""
+    bench = Bench(policy.parse('extends = "plain"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_RETURN"', "test"))
+    content = {"pickup": {"contact_name": "Shop"}, "dropoff": {"contact_name": "Rita"}, "items": [{"title": "Aspirin"}]}
+    place = place_at(north(1500))
+    place.label = "Elm Street"
+    bench.online()
+    bench.place(kind="JOB_KIND_DELIVERY", content=content, reference="order 812")
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    bench.progress("FAILED", nobody_there=True)
+    bench.progress("TRY_AGAIN", place=place)
+    bench.progress("RETURN")
+    assert all(text in bench.job().SerializeToString() for text in PRIVATE)
+    return bench
+
+
+def test_the_timeline_names_stops_by_purpose_and_says_who_chose_them() -> None:
+    bench = returning()
+    bench.progress("ARRIVED_AT_DROPOFF")
+    events = (event for event in bench.log if event.WhichOneof("body") in ("stop_reported", "stop_changed"))
+    assert [entry_of(event, Narrator(bench.market)).sentence.partition(" The fare")[0] for event in events] == [
+        "Courier bo found nobody at the drop-off.",
+        "Nobody was at a door, so the goods return to the pickup.",
+        "Courier bo chose to make a second attempt. The address is Elm Street.",
+        "Courier bo chose to return the goods.",
+        "Courier bo arrived at the return.",
+    ]
+
+
+def test_a_vendor_sees_the_pickup_and_the_progress_of_the_return_and_no_other_stop() -> None:
+    job = copied(returning().job())
+    for stop in job.stops:
+        stop.code = str(stop.stop_id)
+    pickup, back = job_for_vendor(job).stops
+    assert (pickup.place, pickup.details.contact_name, pickup.code) == (job.stops[0].place, "Shop", "100")
+    assert back == job_pb.JobStop(purpose=job_pb.STOP_PURPOSE_RETURN, state=job_pb.STOP_STATE_OPEN)
+
+
+def test_a_courier_sees_neither_address_nor_contact_of_a_removed_stop() -> None:
+    job = copied(returning().job())
+    assert not any(text in job_for_courier(job).SerializeToString() for text in PRIVATE)
+    redact_job_for_courier(job, "bo")
+    removed = [stop for stop in job.stops if stop.state == job_pb.STOP_STATE_REMOVED]
+    assert {(stop.place.label, stop.HasField("details")) for stop in removed} == {("", False)}
+
+
+def test_erasure_and_retention_reach_failed_and_removed_stops() -> None:
+    for event in returning().log:
+        erased = redacted(copied(event), Erased("ann", "erased-1", frozenset({"job"}))).SerializeToString()
+        rewrite_places(event, coarse(2))
+        assert not any(text in erased + event.SerializeToString() for text in PRIVATE)
+        assert b"order 812" not in erased
+
+
+@pytest.mark.parametrize("stop", [{}, {"stop": 200}])
+def test_the_log_confirms_the_acknowledged_choices_and_the_reports_that_name_a_failed_stop(stop: dict) -> None:
+    bench, steps = returning(), ("TRY_AGAIN", "ARRIVED" if stop else "ARRIVED_AT_DROPOFF", "COMPLETED")
+    for step in steps:
+        bench.progress(step, **stop)
+    ack = {"kind": "stop" if stop else "progress", "courier_id": "bo", "job_id": "job", **stop}
+    check = AckCheck([ack | {"step": f"PROGRESS_STEP_{step}"} for step in ("FAILED", "RETURN", *steps)])
+    missing = []
+    for event in bench.log:
+        check.check(event)
+        missing.append(len(list(check.missing())))
+    assert list(dict.fromkeys(missing)) == [5, 4, 3, 2, 1, 0]
+    assert violations(bench.log) == []

@@ -1,0 +1,28 @@
+"""A picked-up delivery under a policy with a follow-up, and the cash that it books."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.money.accounts import CASH_ON_DELIVERY
+from gig.v1 import job_pb2, types_pb2
+from tests.support.kit import north
+from tests.support.phones import PhoneBench
+
+DOOR, BETWEEN = north(4000), north(2000, 1000)
+CODE = job_pb2.PROOF_KIND_CODE
+ONE, TWO = types_pb2.Load(parcels=1), types_pb2.Load(parcels=2)
+
+
+def aboard(follow_up: str, preset: str = "plain", **more: object) -> PhoneBench:
+    text = f'extends = "{preset}"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
+    bench = PhoneBench(policy.parse(text, "test"))
+    bench.online()
+    bench.accept(**{"kind": types_pb2.JOB_KIND_DELIVERY, "dropoff": DOOR, **more})
+    bench.progress("PICKED_UP")
+    return bench
+
+
+def cash_taken(bench: PhoneBench) -> int:
+    postings = (getattr(getattr(event, event.WhichOneof("body")), "postings", None) for event in bench.log)
+    transfers = (one for found in postings if found is not None for one in found.transfers)
+    return sum(one.minor_units for one in transfers if one.line == CASH_ON_DELIVERY and one.holder_id == "ann")

@@ -1,0 +1,200 @@
+"""After nobody was there, desk and phone can each correct the address, deliver after all, return, or end the job."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import WrongState
+from dispatcher.market import queries
+from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, open_stops, route_of, stop_of, stop_text
+from gig.v1 import job_pb2
+from gig.v1.courier_service_pb2 import ReportProgressRequest
+from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
+from tests.support.kit import HERE, LatLng, Phone, intervention, north, place_at, stop
+from tests.support.market.operations import BY
+
+CASH, CONTACT = 3500, job_pb2.StopDetails(phone="0171 123")
+RIGHT_DOOR, DEPOT = north(4300), north(-3000)
+pytestmark = [
+    pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"]),
+    pytest.mark.parametrize("by", ["desk", "phone"]),
+]
+
+
+class Delivery:
+    """A picked-up delivery with cash, code and contact, whose steps come from the desk or from the phone."""
+
+    def __init__(self, by: str, follow_up: str, **more: object) -> None:
+        ordered = {"collect_minor_units": CASH, "proof": CODE, "content": {"dropoff": CONTACT}}
+        self.by, self.bench = by, aboard(follow_up, **ordered | more)
+        self.code, self.agreed = self.bench.code(LAST), self.prices()
+
+    def prices(self) -> tuple[int, int]:
+        """Return pay and fare."""
+        return self.bench.job().pay.total.minor_units, self.bench.job().fare.total.minor_units
+
+    def phone(self) -> Phone:
+        return Phone(commands.SeenAt(*self.bench.at, self.bench.now))
+
+    def step(self, step: str, code: str = "", **fields: object) -> None:
+        fields["step"] = f"PROGRESS_STEP_{step}"
+        if self.by == "desk":
+            self.bench.do(intervention("record_step", "job", completion=fields, live=self.phone(), **BY))
+        else:
+            report = ReportProgressRequest(courier_id="bo", progress={"job_id": "job", "code": code, **fields})
+            self.bench.do(Command(report, live=self.phone()))
+
+    def check_end(self, state: str, outcome: str, cash: int) -> None:
+        """Assert how the job has ended, that the ledger has this cash on delivery, and that the log is valid."""
+        bench = self.bench
+        assert (bench.state(), job_pb2.JobOutcome.Name(bench.job().outcome)) == (state, f"JOB_OUTCOME_{outcome}")
+        assert (cash_taken(bench), bench.courier_state(), open_stops(bench.job())) == (cash, "FREE", [])
+        bench.balances()
+        bench.check_replays()
+
+
+def at_closed_door(by: str, follow_up: str, drive_s: int = 600, **more: object) -> Delivery:
+    delivery = Delivery(by, follow_up, **more)
+    delivery.bench.drive(DOOR, drive_s)
+    delivery.step("ARRIVED_AT_DROPOFF")
+    delivery.step("FAILED", nobody_there=True)
+    return delivery
+
+
+def try_elsewhere(delivery: Delivery) -> None:
+    delivery.step("TRY_AGAIN", place=place_at(RIGHT_DOOR))
+
+
+def correct_the_dropoff(delivery: Delivery) -> None:
+    change = {"stop_id": DROPOFF_ID, "place": place_at(RIGHT_DOOR), "accept_late": True}
+    delivery.bench.do(intervention("change_stop", "job", change=change, live=delivery.phone(), **BY))
+
+
+@pytest.mark.parametrize("correct", [try_elsewhere, correct_the_dropoff])
+def test_a_corrected_address_keeps_cash_proof_and_contact_and_the_job_is_delivered_there(
+    by: str, follow_up: str, correct: Callable[[Delivery], None]
+) -> None:
+    delivery = at_closed_door(by, follow_up)
+    bench, (_, fare) = delivery.bench, delivery.prices()
+    bench.stay(60)
+    correct(delivery)
+    (attempt,), first = open_stops(bench.job()), stop_of(bench.job(), DROPOFF_ID)
+    assert (first.place, first.state, first.nobody_there) == (place_at(DOOR), job_pb2.STOP_STATE_FAILED, True)
+    assert (attempt.place, attempt.proof, attempt.details) == (place_at(RIGHT_DOOR), CODE, CONTACT)
+    assert [(due.stop_id, due.amount.minor_units) for due in cash_due(bench.job())] == [(attempt.stop_id, CASH)]
+    bench.drive(RIGHT_DOOR, 100)
+    with pytest.raises(WrongState, match="code"):
+        bench.progress("COMPLETED")
+    delivery.step("COMPLETED", delivery.code)
+    delivery.check_end("COMPLETED", "DELIVERED", CASH)
+    assert (bench.balances(), bench.reviews()) == (delivery.prices(), [])
+    assert delivery.agreed[1] <= delivery.prices()[1] < fare
+
+
+@pytest.mark.parametrize("stop_id", [0, DROPOFF_ID])
+def test_a_recipient_who_appears_gets_the_goods_at_the_agreed_price(by: str, follow_up: str, stop_id: int) -> None:
+    delivery = at_closed_door(by, follow_up)
+    delivery.step("TRY_AGAIN", stop=stop_id)
+    delivery.step("COMPLETED", delivery.code, stop=stop_id)
+    with pytest.raises(WrongState):
+        delivery.step("COMPLETED", delivery.code, stop=stop_id)
+    delivery.check_end("COMPLETED", "DELIVERED", CASH)
+    assert (delivery.bench.balances(), delivery.bench.reviews()) == (delivery.agreed, [])
+
+
+@pytest.mark.parametrize("drive_s", [600, 3000])
+def test_only_the_past_part_of_a_pause_is_priced_however_late_the_courier_is(
+    by: str, follow_up: str, drive_s: int
+) -> None:
+    delivery = at_closed_door(by, follow_up, drive_s)
+    delivery.bench.stay(120)
+    (pay, fare), minutes = delivery.agreed, 2 if follow_up == "SECOND_ATTEMPT" else 0
+    for _ in range(2):
+        delivery.step("TRY_AGAIN")
+        assert delivery.prices() == (pay + minutes * 16, fare + minutes * 20)
+
+
+def test_a_cash_fare_is_taken_once_from_a_recipient_who_appears(by: str, follow_up: str) -> None:
+    delivery = at_closed_door(by, follow_up, pays_cash=True)
+    delivery.step("TRY_AGAIN")
+    pay, fare = delivery.agreed
+    assert [due.amount.minor_units for due in cash_due(delivery.bench.job())] == [CASH + fare]
+    delivery.step("COMPLETED", delivery.code)
+    accounts = queries.open_accounts(delivery.bench.market)
+    assert {name: one.balance.minor_units for name, one in accounts.items()} == {"ann": CASH, "bo": pay - fare - CASH}
+
+
+def test_a_photo_that_names_the_failed_stop_proves_its_second_attempt(by: str, follow_up: str) -> None:
+    delivery = at_closed_door(by, follow_up, proof=job_pb2.PROOF_KIND_PHOTO)
+    delivery.step("TRY_AGAIN")
+    photo = job_pb2.ProofFile(kind=job_pb2.PROOF_KIND_PHOTO, sha256="0" * 64, stop=DROPOFF_ID)
+    delivery.bench.do(Command(commands.AddProof(courier_id="bo", job_id="job", proof=photo)))
+    delivery.bench.progress("COMPLETED", stop=DROPOFF_ID)
+    delivery.check_end("COMPLETED", "DELIVERED", CASH)
+
+
+@pytest.mark.parametrize("elsewhere", [None, DEPOT])
+def test_goods_return_to_the_pickup_or_to_another_address_without_cash_or_code(
+    by: str, follow_up: str, elsewhere: LatLng | None
+) -> None:
+    """The client pays for the return to the pickup. Only the desk can raise the pay by a longer one."""
+    delivery = at_closed_door(by, follow_up)
+    bench, (pay, fare) = delivery.bench, at_closed_door(by, "RETURN").prices()
+    delivery.step("RETURN", place=elsewhere and place_at(elsewhere))
+    assert [stop_text(one) for one in route_of(bench.job())] == ["pickup", "drop-off", "return"]
+    assert (bench.job().stops[LAST].place, list(cash_due(bench.job()))) == (place_at(elsewhere or HERE), [])
+    bench.drive(elsewhere or HERE, 900)
+    delivery.step("COMPLETED")
+    delivery.check_end("FAILED", "RETURNED", 0)
+    paid, charged = bench.balances()
+    assert paid > pay if by == "desk" and elsewhere else paid == pay
+    assert (charged, bench.reviews()) == (fare, [])
+
+
+@pytest.mark.parametrize("names_the_stop", [False, True])
+def test_a_job_ends_without_a_return_and_without_cash(by: str, follow_up: str, names_the_stop: bool) -> None:
+    delivery = at_closed_door(by, follow_up)
+    delivery.step("FAILED", stop=delivery.bench.job().stops[LAST].stop_id if names_the_stop else 0)
+    delivery.check_end("FAILED", "FAILED", 0)
+    paid, charged = delivery.bench.balances()
+    assert charged == 0
+    assert paid + delivery.bench.held() >= delivery.agreed[0]
+    assert by == "desk" or paid <= delivery.agreed[0]
+
+
+def test_goods_return_if_nobody_is_at_the_corrected_address_either(by: str, follow_up: str) -> None:
+    delivery = at_closed_door(by, follow_up)
+    try_elsewhere(delivery)
+    delivery.bench.drive(RIGHT_DOOR, 100)
+    delivery.step("FAILED", nobody_there=True)
+    delivery.bench.drive(HERE, 600)
+    delivery.step("COMPLETED")
+    delivery.check_end("FAILED", "RETURNED", 0)
+
+
+def test_a_recipient_who_appears_at_an_earlier_door_pays_once_and_nothing_returns(by: str, follow_up: str) -> None:
+    delivery = Delivery(by, follow_up, load=TWO, stops=[stop(BETWEEN, unloaded=ONE, collect_minor_units=100)])
+    delivery.bench.drive(BETWEEN, 600)
+    delivery.step("ARRIVED", stop=1)
+    delivery.step("FAILED", stop=1, nobody_there=True)
+    delivery.step("TRY_AGAIN", stop=1)
+    delivery.step("COMPLETED", stop=1)
+    with pytest.raises(WrongState):
+        delivery.step("TRY_AGAIN", stop=1)
+    delivery.bench.drive(DOOR, 600)
+    delivery.step("COMPLETED", delivery.code)
+    delivery.check_end("COMPLETED", "DELIVERED", CASH + 100)
+    assert delivery.bench.balances() == delivery.agreed
+
+
+@pytest.mark.parametrize("step", ["TRY_AGAIN", "RETURN"])
+def test_neither_an_attempt_nor_a_return_is_possible_before_a_stop_has_failed(
+    by: str, follow_up: str, step: str
+) -> None:
+    with pytest.raises(WrongState):
+        Delivery(by, follow_up).step(step, place=place_at(DEPOT))

@@ -1,0 +1,150 @@
+"""Invariants of the stateful model about the stops of a job: they keep what was ordered, and they lead to an end."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+
+from hypothesis.stateful import invariant
+
+from dispatcher.core import commands
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copied
+from dispatcher.market import queries
+from dispatcher.market.job_model.lifecycle import HELD, TERMINAL
+from dispatcher.market.job_model.loads import largest_load
+from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP, RETURN, SECOND_ATTEMPT, open_stops, route_of, stop_of
+from dispatcher.money.accounts import CASH_ON_DELIVERY
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2
+from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS, Model
+from tests.support.kit import Bench, intervention
+from tests.support.logs import violations
+from tests.support.market.operations import AGREED, to
+
+OPEN, SERVED, FAILED = job_pb2.STOP_STATE_OPEN, job_pb2.STOP_STATE_SERVED, job_pb2.STOP_STATE_FAILED
+
+
+def serve_next_stop(bench: Bench, job: job_pb2.Job) -> None:
+    """Let the courier of a job complete its next stop, with the proof that it needs."""
+    stop = open_stops(job)[0]
+    if stop.proof == job_pb2.PROOF_KIND_PHOTO:
+        photo = job_pb2.ProofFile(kind=stop.proof, sha256=f"{len(bench.log):064}", stop=stop.stop_id)
+        bench.do(Command(commands.AddProof(courier_id=job.courier_id, job_id=job.job_id, proof=photo)))
+    code = queries.stop_code(bench.market, job, stop)
+    bench.progress("COMPLETED", job.job_id, job.courier_id, stop.stop_id, code=code)
+
+
+def _terms(stop: job_pb2.JobStop) -> tuple[object, ...]:
+    return stop.collect_minor_units, stop.proof, stop.details
+
+
+def _record(stop: job_pb2.JobStop) -> tuple[object, ...]:
+    """Return what has happened at a stop, without the courier's words, which a handover removes."""
+    return stop.state, stop.place, stop.arrive_time, stop.end_time, stop.nobody_there
+
+
+def _assign_waiting_jobs(bench: Bench) -> None:
+    """Give each queued job to a new courier, unless a zone or a window forbids it."""
+    for job_id, job in list(queries.jobs(bench.market).items()):
+        if job.state == job_pb2.JOB_STATE_QUEUED:
+            assignment = to(f"for-{job_id}", AGREED, accepted_violations=CONSTRAINTS)
+            bench.online(assignment.courier_id, capacity=largest_load(job))
+            with suppress(WrongState):
+                bench.do(intervention("assign_job", job_id, assignment=assignment, **BY_OPERATOR))
+
+
+def _check_cash(bench: Bench) -> None:
+    """Assert that the ledger has the cash on delivery of each served stop once, and no other."""
+    booked = Counter[str]()
+    for event in bench.log:
+        if hasattr(body := getattr(event, event.WhichOneof("body")), "postings"):
+            for one in body.postings.transfers:
+                if one.line == CASH_ON_DELIVERY and one.minor_units > 0:
+                    booked[body.job_id] += one.minor_units
+    for job_id, job in queries.jobs(bench.market).items():
+        assert booked[job_id] == sum(stop.collect_minor_units for stop in job.stops if stop.state == SERVED)
+
+
+class StopRules(Model):
+    def __init__(self, reached: Counter[str]) -> None:
+        super().__init__(reached)
+        self._earlier: dict[str, job_pb2.Job] = {}
+        self._codes: dict[tuple[str, int], str] = {}
+
+    @invariant()
+    def stops_keep_their_id_purpose_cash_proof_and_contact(self) -> None:
+        """No request of the model names other cash, proof or contact for a stop. An ended stop keeps its record."""
+        for job_id, job in queries.jobs(self.bench.market).items():
+            stops = {stop.stop_id: stop for stop in job.stops}
+            assert len(stops) == len(job.stops)
+            for before in self._earlier.get(job_id, job).stops:
+                after = stops[before.stop_id]
+                assert (after.purpose, _terms(after)) == (before.purpose, _terms(before))
+                if before.state in (SERVED, FAILED):
+                    assert _record(after) == _record(before)
+            self._earlier[job_id] = copied(job)
+
+    @invariant()
+    def an_attempt_has_the_cash_proof_contact_and_code_of_its_first_stop(self) -> None:
+        """At most one attempt at a stop is open or served, so nobody pays twice."""
+        for job_id, job in queries.jobs(self.bench.market).items():
+            attempts = [stop.first_attempt_id or stop.stop_id for stop in job.stops if stop.state in (OPEN, SERVED)]
+            assert len(attempts) == len({*attempts})
+            for stop in open_stops(job):
+                first = stop_of(job, stop.first_attempt_id or stop.stop_id)
+                code = queries.stop_code(self.bench.market, job, stop)
+                assert code == self._codes.setdefault((job_id, first.stop_id), code)
+                assert bool(code) == (stop.proof == job_pb2.PROOF_KIND_CODE)
+                if stop.purpose == SECOND_ATTEMPT:
+                    assert (first.state, _terms(first)) == (FAILED, _terms(stop))
+                    self.reached["attempt with cash and code"] += bool(code and stop.collect_minor_units)
+
+    @invariant()
+    def the_outcome_agrees_with_the_state_and_the_stops(self) -> None:
+        for job in queries.jobs(self.bench.market).values():
+            route, left = route_of(job), open_stops(job)
+            assert (route[FIRST].purpose, route[LAST]) == (PICKUP, job.stops[LAST])
+            assert not any(stop.purpose == RETURN for stop in route[:LAST])
+            assert route[len(route) - len(left) :] == left
+            assert bool(left) == (job.state not in TERMINAL)
+            if job.state not in TERMINAL or route[FIRST].state != SERVED:
+                assert not job.outcome
+                assert job.state != job_pb2.JOB_STATE_COMPLETED
+                assert (job.state == job_pb2.JOB_STATE_PICKED_UP) == (route[FIRST].state == SERVED)
+            elif route[LAST].state != SERVED:
+                assert (job.outcome, job.state) == (job_pb2.JOB_OUTCOME_FAILED, job_pb2.JOB_STATE_FAILED)
+            elif route[LAST].purpose == RETURN:
+                assert (job.outcome, job.state) == (job_pb2.JOB_OUTCOME_RETURNED, job_pb2.JOB_STATE_FAILED)
+            else:
+                assert (job.outcome, job.state) == (job_pb2.JOB_OUTCOME_DELIVERED, job_pb2.JOB_STATE_COMPLETED)
+            self.reached[job_pb2.JobOutcome.Name(job.outcome)] += 1
+
+    def check_that_jobs_can_end(self) -> None:
+        """In a copy of the market, each courier serves the stops of their plan. That ends all their jobs.
+
+        A stop for whose load a failed stop has left no capacity fails too.
+        """
+        bench = Bench.after(self.bench.log)
+        bench.now = self.bench.now
+        _assign_waiting_jobs(bench)
+        aboard = [job for job in queries.jobs(bench.market).values() if job.state == job_pb2.JOB_STATE_PICKED_UP]
+        for courier_id in list(queries.couriers(bench.market)):
+            for _ in range(100):
+                if not (plan := queries.courier(bench.market, courier_id).plan):
+                    break
+                try:
+                    serve_next_stop(bench, bench.job(plan[0].job_id))
+                except WrongState as error:
+                    if error.reason != "NO_ROOM":
+                        raise
+                    bench.progress("FAILED", plan[0].job_id, courier_id, plan[0].stop_id)
+        assert [job.job_id for job in queries.jobs(bench.market).values() if job.state in HELD] == []
+        assert all(bench.job(job.job_id).stops[LAST].state == SERVED for job in aboard)
+        assert violations(bench.log) == check_ledger(bench.log)[1] == []
+        _check_cash(bench)
+
+    def teardown(self) -> None:
+        self.check_that_jobs_can_end()
+        super().teardown()
