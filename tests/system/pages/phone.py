@@ -82,6 +82,12 @@ class Phone:
             await pad.drag_to(pad, source_position={"x": 30, "y": 30}, target_position={"x": 200, "y": 120})
         await self.tap(dialog.locator("button.primary"))
 
+    async def find_nobody(self) -> None:
+        """Report that nobody is at the next stop."""
+        await self.button("Problem").tap()
+        await self.page.get_by_label("Nobody is there").check()
+        await self.tap(self.page.get_by_role("button", name="Report", exact=True))
+
     async def lose_network(self) -> None:
         """Cut the network, once the page can open without it."""
         await self.page.evaluate("navigator.serviceWorker.ready.then(() => {})")

@@ -51,6 +51,28 @@ TAKES_TAPS_AT_ONCE = """() => { window.takesTaps = new Promise((resolve) => new 
   const button = document.querySelector("#question button"), { x, y, width, height } = button.getBoundingClientRect();
   resolve(document.elementFromPoint(x + width / 2, y + height / 2) === button);
 }).observe(document.querySelector("#question"), { childList: true })); }"""
+# Rewrites the phone's records as a page kept them whose jobs had a spec, and whose stops had no ids.
+TO_FIRST_FORMAT = """async () => {
+  const result = (request) => new Promise((resolve) => { request.onsuccess = () => resolve(request.result); });
+  const [{ name }] = await indexedDB.databases();
+  const store = (await result(indexedDB.open(name))).transaction("records", "readwrite").objectStore("records");
+  for (const { format, ...record } of await result(store.getAll())) {
+    const { work, request, jobId } = record;
+    if (work) {
+      work.jobs = work.jobs.map(({ kind, stops: [first, last], ...job }) =>
+        ({ ...job, spec: { kind, pickup: first.place, dropoff: last.place } }));
+      work.courier.plan = work.courier.plan.map(({ jobId, purpose }) =>
+        ({ jobId, kind: purpose.replace("PURPOSE", "KIND") }));
+    } else if (request?.progress) {
+      const kind = request.progress.stop === 100 ? "PICKUP" : "DROPOFF";
+      if (kind === "DROPOFF" && record.effect === "arrives") request.progress.step += "_AT_DROPOFF";
+      record.stopKey = `${jobId} STOP_KIND_${kind} 0`;
+    }
+    if (request) (request.progress ?? request).stop = 0;
+    store.put(record, record.key ?? "state");
+  }
+  await new Promise((resolve) => { store.transaction.oncomplete = resolve; });
+}"""
 # Each test works a degree north of the last one, out of the reach of its courier.
 LATITUDES = itertools.count(10)
 
@@ -184,12 +206,34 @@ async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shif
     await phone.regain_network()
     done = await shift.result(job)
     assert (done.state, done.money.held_minor_units) == (job_pb2.JOB_STATE_COMPLETED, 0)
-    assert done.pickup_time.ToDatetime(UTC) < connected
+    assert done.stops[0].end_time.ToDatetime(UTC) < connected
+    reports = [json.loads(one.post_data or "") for one in requests if one.url.endswith(("Progress", "AddProof"))]
+    assert {one.get("progress", one)["stop"] for one in reports} == {stop.stop_id for stop in job.stops}
     batches = [json.loads(one.post_data or "")["locations"] for one in requests if one.url.endswith("Locations")]
     earlier = [batch for batch in batches if batch.get("startTime", "now") < connected.isoformat()]
     assert {shift.latitude, shift.latitude + TRIP_DEGREES} == {at for batch in earlier for at in batch["latitudes"]}
     assert Image.open(io.BytesIO((await shift.shop.proof(job)).content)).size == (1600, 1200)
     await expect(phone.page.locator("#alerts .notice")).to_have_count(0)
+
+
+async def test_reports_and_work_that_an_earlier_page_left_on_the_phone_survive_an_upgrade(shift: Shift) -> None:
+    phone, job = shift.phone, await shift.accepted(needs_pickup_code=True)
+    await phone.lose_network()
+    await phone.do_next_stop(f"{(int(job.stops[0].code) + 1) % 10**6:06}")
+    await phone.arrive()
+    await phone.page.evaluate(TO_FIRST_FORMAT)
+    await phone.page.reload()
+    await expect(phone.page.locator("#main")).to_be_hidden()
+    await phone.regain_network(sends_all=False)
+    # The wrong code holds two reports back, and the route shows their effect.
+    await expect(phone.stop).to_contain_text("12 Mill Lane")
+    await phone.tap(phone.button("Delivered"))
+    await phone.alerts.get_by_label("Code", exact=True).fill(job.stops[0].code)
+    await phone.alerts.get_by_role("button", name="Send again").tap()
+    done = await shift.result(job)
+    assert done.outcome == job_pb2.JOB_OUTCOME_DELIVERED
+    assert all(stop.HasField("arrive_time") for stop in done.stops)
+    await expect(phone.alerts).not_to_contain_text("refused")
 
 
 async def test_a_report_whose_response_is_lost_counts_once(shift: Shift) -> None:
@@ -203,23 +247,21 @@ async def test_a_report_whose_response_is_lost_counts_once(shift: Shift) -> None
         await route.abort()
 
     await phone.page.route("**/ReportProgress", lose_response, times=1)
-    await phone.button("Problem").tap()
-    await phone.page.get_by_label("Nobody is there").check()
-    await phone.tap(phone.page.get_by_role("button", name="Report", exact=True))
+    await phone.find_nobody()
     await expect(phone.stop).to_contain_text("Return")
     await phone.do_next_stop()
-    assert (await shift.result(job)).follow_up.returned
+    assert (await shift.result(job)).outcome == job_pb2.JOB_OUTCOME_RETURNED
     await expect(phone.alerts).not_to_contain_text("refused")
 
 
 async def test_a_wrong_code_holds_the_later_reports_until_it_is_corrected(shift: Shift) -> None:
     phone, job = shift.phone, await shift.accepted(needs_pickup_code=True, proof="PROOF_KIND_SIGNATURE")
     await phone.lose_network()
-    await phone.do_next_stop(f"{(int(job.pickup_code) + 1) % 10**6:06}")
+    await phone.do_next_stop(f"{(int(job.stops[0].code) + 1) % 10**6:06}")
     await phone.do_next_stop()
     await phone.regain_network(sends_all=False)
     form = phone.page.get_by_role("form", name="Wrong code")
-    await form.get_by_label("Code").fill(job.pickup_code)
+    await form.get_by_label("Code").fill(job.stops[0].code)
     await check_accessible(phone.page)
     assert (await shift.operator.job(job)).state == job_pb2.JOB_STATE_AT_PICKUP
     await form.get_by_role("button", name="Send again").tap()
@@ -258,7 +300,7 @@ async def test_a_courier_answers_a_change_and_a_reservation(shift: Shift) -> Non
     await expect(phone.page.locator("#later")).to_contain_text("12 Mill Lane")
     await phone.do_next_stop()
     await phone.do_next_stop()
-    assert (await shift.result(job)).stops[0].HasField("end_time")
+    assert (await shift.result(job)).stops[1].HasField("end_time")
 
     later = await shift.order(pickup_after=datetime.now(UTC) + timedelta(hours=40))
     await phone.tap(phone.question.get_by_role("button", name="Accept"))
@@ -299,13 +341,13 @@ async def test_pickups_at_one_place_are_one_visit_also_without_a_network(shift: 
     await phone.tap(phone.button("Picked up"))
     await expect(phone.stop.get_by_role("checkbox")).to_have_count(2)
     await phone.button("Picked up").tap()
-    await phone.page.get_by_role("dialog").get_by_label("Code").fill(jobs[3].pickup_code)
+    await phone.page.get_by_role("dialog").get_by_label("Code").fill(jobs[3].stops[0].code)
     await phone.tap(phone.page.get_by_role("dialog").get_by_role("button", name="Picked up"))
     await phone.page.reload()
     await expect(phone.unsent).to_contain_text("7 reports wait")
     await phone.regain_network()
     results = [await shift.result(job) for job in jobs]
-    assert [job.HasField("pickup_time") for job in results] == [True, True, False, True]
+    assert [job.stops[0].HasField("end_time") for job in results] == [True, True, False, True]
     assert results[2].state == job_pb2.JOB_STATE_AT_PICKUP
     await expect(phone.stop).to_contain_text(f"Job #{jobs[2].number}")
 

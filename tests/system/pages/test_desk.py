@@ -105,7 +105,7 @@ async def test_one_screen_lists_jobs_by_state_with_what_needs_attention_first(de
     await desk.open(screen)
     for group, job in jobs.items():
         row = job_row(screen, job, group)
-        await expect(row).to_contain_text(f"#{job.number}{job.spec.dropoff.label.removesuffix(', Ordino')}")
+        await expect(row).to_contain_text(f"#{job.number}{job.stops[-1].place.label.removesuffix(', Ordino')}")
         await expect(row).to_contain_text("Forn Nou · Plaça Nova 1")
         await expect(job_row(screen, job)).to_have_count(1)
     listed = await screen.locator("#groups [data-job]").evaluate_all("(rows) => rows.map((row) => row.dataset.job)")
@@ -117,7 +117,7 @@ async def test_one_screen_lists_jobs_by_state_with_what_needs_attention_first(de
     job = jobs["en_route"]
     await expect(job_row(screen, job)).to_contain_text(re.compile(rf"by {clock(job.promise_time)}.*Anna VidalETA \d"))
     await expect(screen.locator("[data-courier] .person strong")).to_contain_text(list(NAMES.values()))
-    stops = [rf"\d\d:\d\dPick up#{job.number}Plaça Nova 1", rf"\d\d:\d\dDrop off#{job.number}Carrer Major 3"]
+    stops = [rf"\d\d:\d\dPickup#{job.number}Plaça Nova 1", rf"\d\d:\d\dDrop-off#{job.number}Carrer Major 3"]
     await expect(courier_row(screen, "anna").locator("li")).to_have_text([re.compile(stop) for stop in stops])
 
     await job_row(screen, job).click()

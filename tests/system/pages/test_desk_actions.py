@@ -70,7 +70,7 @@ async def test_the_panel_and_the_map_show_every_stop_of_a_job(desk, screen, name
     progress = courier_pb.Progress(job_id=job.job_id, stop=1, step="PROGRESS_STEP_FAILED", reason="nobody at home")
     await bo.done(progress=progress)
     await desk.open(screen, f"?job={job.job_id}")
-    stops = ["Pickup", "Stop 1.*not served · nobody at home", "Stop 2ETA", "Drop-offETA"]
+    stops = ["Pickup", "Stop 1 not served.*nobody at home", "Stop 2ETA", "Drop-offETA"]
     await expect(screen.locator("#stops > li")).to_have_text([re.compile(text) for text in stops])
     pins = screen.locator("#map .pin.chosen:not(.courier)")
     await expect(pins).to_have_class([re.compile(kind) for kind in ("pickup", "stop", "stop", "dropoff")])
@@ -127,7 +127,8 @@ async def test_a_courier_sees_each_change_of_an_accepted_job(desk, screen, name,
     await form.get_by_role("combobox", name="New address").fill(f"{here[0] + 0.005}, {here[1]}")
     await form.locator("li[role=option]").click()
     await confirm(form)
-    await bo.until(lambda message: message.job.spec.dropoff.position.latitude == pytest.approx(here[0] + 0.005))
+    moved = pytest.approx([here[0], here[0] + 0.005])
+    await bo.until(lambda message: [one.place.position.latitude for one in message.job.stops] == moved)
     form = await act(screen, "Return to the queue")
     await expect(form).to_contain_text(re.compile(f"leaves .*{name}"))
     await confirm(form)

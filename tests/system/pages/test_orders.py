@@ -108,10 +108,10 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await visit.press("Place the order")
     await expect(page.get_by_label("Tracking link")).to_have_value(re.compile("/track"))
     (job,) = await visit.jobs("bakery")
-    assert (job.spec.collect_minor_units, job.spec.content.dropoff.phone) == (1250, "+376 (0) 123-456")
+    assert (job.stops[-1].collect_minor_units, job.stops[-1].details.phone) == (1250, "+376 (0) 123-456")
     assert price == f"${job.fare.total.minor_units / 100:.2f}"
-    assert (await visit.operator.profile("bakery")).place.label == job.spec.pickup.label == "Mill Rd 99, Aldosa"
-    assert (job.spec.pickup.approximate, job.spec.dropoff.approximate) == (True, False)
+    assert (await visit.operator.profile("bakery")).place.label == job.stops[0].place.label == "Mill Rd 99, Aldosa"
+    assert (job.stops[0].place.approximate, job.stops[-1].place.approximate) == (True, False)
 
     await visit.press("Done")
     await page.set_viewport_size({"width": 390, "height": 844})
@@ -142,7 +142,7 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     await expect(page.locator("#open li")).to_have_count(2)
     await page.set_input_files("input[type=file]", file)
     await expect(page.get_by_role("dialog")).to_contain_text("2 already imported")
-    labels = {job.spec.dropoff.label for job in await visit.jobs("florist")}
+    labels = {job.stops[-1].place.label for job in await visit.jobs("florist")}
     assert labels == {"Carrer Major 7, Aldosa", "Carrer Major 5, AD100 Aldosa"}
     template = unquote((await page.locator("a[download]").get_attribute("href") or "").partition(",")[2])
     listed = read_orders(f"{template}A".encode())
@@ -163,7 +163,7 @@ async def test_a_shop_imports_addresses_that_the_map_lacks_and_the_courier_gets_
     await check_accessible(page)
     await visit.press("Place 2 orders")
     await expect(page.locator("#open li")).to_have_count(2)
-    is_approximate = {job.spec.dropoff.label: job.spec.dropoff.approximate for job in await visit.jobs("butcher")}
+    is_approximate = {job.stops[-1].place.label: job.stops[-1].place.approximate for job in await visit.jobs("butcher")}
     assert is_approximate == {"C/ Major 99 Aldosa": True, "Carrer Major 7, Aldosa (Carrer Nou 3)": False}
 
 
@@ -213,4 +213,4 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     (profile,) = (await visit.operator.call(ListProfilesRequest(role="client", text="nuria"))).profiles
     (job,) = await visit.jobs(profile.person_id)
     assert (profile.phone, job.entered_by) == ("123 456", "ola")
-    assert [stop.place.label for stop in job.spec.stops] == ["Carrer Major 5, AD100 Aldosa"]
+    assert [stop.place.label for stop in job.stops[1:-1]] == ["Carrer Major 5, AD100 Aldosa"]

@@ -1,5 +1,6 @@
 // The courier's page for the phone: start it, also without a network, and draw what the courier has to do next.
 import * as device from "/assets/courier/device.js";
+import { missedCard } from "/assets/courier/follow_ups.js";
 import {
   act,
   answers,
@@ -190,7 +191,8 @@ function drawRoute(isOnline, hasQuestion) {
   const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0];
   const later = visits.filter((visit) => visit !== next);
   const idle = isOnline ? ["waiting", null, waitingCard] : ["start", state.policy.vehicles, startCard];
-  show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && idle);
+  const missed = shift.missed().map((one) => [one.key, one, () => missedCard(one)]);
+  show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && !missed.length && idle, ...missed);
   const choose = (visit) =>
     canBeNext(visit)
       ? () => {
@@ -213,8 +215,8 @@ function controls(question, next, isOnline) {
   if (next)
     return [
       next
-        .map(({ key, hasArrived, proof, cash, end, details }) =>
-          JSON.stringify([key, hasArrived, proof, cash, end, details]),
+        .map(({ key, hasArrived, isLast, proof, cash, end, details }) =>
+          JSON.stringify([key, hasArrived, isLast, proof, cash, end, details]),
         )
         .sort(),
       () => visitControls(next, problem),

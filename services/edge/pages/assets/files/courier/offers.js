@@ -6,6 +6,7 @@ import { attempting, badge, button, el, errorLine, factList, icon, openDialog } 
 import { distance, epoch, minutes, placeName, seconds, shortTime, span } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
+import { dropoffOf, routeOf, stopName } from "/assets/shared/stops.js";
 
 // An area outside all zones has only the id of its H3 cell.
 const CELL = /^8[0-9a-f]{14}$/;
@@ -19,8 +20,8 @@ export async function act(method, request) {
   }
 }
 
-/** Ask before an action that cannot be undone. */
-export function confirmAction(title, sentence, work) {
+/** Ask before an action that cannot be undone. ``control``: a field that the action needs. */
+export function confirmAction(title, sentence, work, control = null) {
   const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
     await work();
@@ -28,7 +29,7 @@ export function confirmAction(title, sentence, work) {
   });
   const dialog = openDialog(
     title,
-    el("form", { onsubmit }, el("p", {}, sentence), problem, el("button", { class: "primary large" }, title)),
+    el("form", { onsubmit }, control, el("p", {}, sentence), problem, el("button", { class: "primary large" }, title)),
     "narrow",
   );
 }
@@ -69,6 +70,11 @@ const countdown = (until) =>
 const leg = (metres, duration) => `${distance(Number(metres ?? 0))} · ${minutes(seconds(duration))}`;
 const step = (title, ...details) =>
   el("li", {}, el("strong", {}, title), el("div", { class: "quiet" }, details.filter(Boolean).join(" · ")));
+
+function stopStep(stop, ...details) {
+  const { title, contact, address } = stopName(stop);
+  return step(address, title, contact, ...details);
+}
 
 /**
  * Return the seconds from a job's pickup to its drop-off. The plan has them for this courier's vehicle; the job has
@@ -140,7 +146,7 @@ export function offerCard({ offerId, jobs, pay, plan, expireTime, pickupDistance
 }
 
 export function changeCard({ number, change }, hasAnswers) {
-  const { before, after, spec, expireTime } = change;
+  const { before, after, expireTime } = change;
   const trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
   return question(
     gettext("The client wants to change job #{number}", { number }),
@@ -152,13 +158,7 @@ export function changeCard({ number, change }, hasAnswers) {
       [gettext("Until now"), `${trip(before)} · ${moneyOf(before.pay.total)}`],
       [gettext("Pickup from"), shortTime(after.pickupAfter)],
     ]),
-    el(
-      "ol",
-      { class: "steps" },
-      ...[spec.pickup, ...(spec.stops ?? []).map(({ place }) => place), spec.dropoff].map((place) =>
-        step(placeName(place)),
-      ),
-    ),
+    el("ol", { class: "steps" }, ...routeOf(change).map((stop) => stopStep(stop))),
     el("p", { class: "quiet" }, gettext("Declining costs you nothing.")),
   );
 }
@@ -178,9 +178,9 @@ export function reservationOfferCard(offer) {
 export const needsConfirmation = (job) => job.reservation.state === "RESERVATION_STATE_CONFIRMING";
 
 export function reservationCard(job) {
-  const { jobId, number, spec, pay, reservation } = job;
+  const { jobId, number, stops, pay, reservation } = job;
   const problem = errorLine();
-  const title = gettext("Job #{number} at {time}", { number, time: shortTime(spec.pickupAfter) });
+  const title = gettext("Job #{number} at {time}", { number, time: shortTime(stops[0].after) });
   const giveBack = () =>
     confirmAction(gettext("Give back"), gettext("Job #{number} then goes to other couriers.", { number }), () =>
       act("GiveBackReservation", { jobId }),
@@ -196,8 +196,8 @@ export function reservationCard(job) {
     el("h2", {}, title),
     isAsked ? countdown(reservation.confirmByTime) : status,
   );
-  const pickup = step(placeName(spec.pickup));
-  const dropoff = step(placeName(spec.dropoff), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total));
+  const pickup = stopStep(stops[0]);
+  const dropoff = stopStep(dropoffOf(job), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total));
   const confirm = attempting(problem, () => act("ConfirmReservation", { jobId }));
   const buttons = el("div", { class: "pair" }, button(gettext("Give back"), giveBack));
   if (isAsked) buttons.append(button(gettext("Confirm"), confirm, { class: "primary large" }));

@@ -5,6 +5,7 @@ import { ask, loadMarket, marketInAddress, RETRY_MS, showConnection, stream } fr
 import { epoch, localDate, seconds, useTimeZone } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+import { isOpen, labelHandovers, latestAttempt, missedStops, PICKUP, RETURN, stopOf } from "/assets/shared/stops.js";
 
 // A stream that a change of the network has cut looks like a quiet one, so the page renews it.
 const STREAM_MS = 120_000;
@@ -17,6 +18,10 @@ if (new URLSearchParams(location.search).has("watch")) sessionStorage.setItem("w
 export const isWatching = Boolean(sessionStorage.getItem("watch"));
 // How many numbers of jobs the phone remembers, for notices about jobs that have ended.
 const NUMBERS = 50;
+// Raise it when the page can no longer read the work that an earlier version has kept on the phone.
+const FORMAT = 2;
+// Without the id of a stop, these steps are about the first stop, and the others about the last one.
+const PICKUP_STEPS = ["PROGRESS_STEP_ARRIVED", "PROGRESS_STEP_PICKED_UP"];
 
 /**
  * `work`: the response of GetCourier. `behindMs`: how far the phone's clock is behind the server's. `numbers`: [id,
@@ -49,6 +54,7 @@ export const now = () => (Date.now() + state.behindMs) / 1000;
 export async function load(id, redraw) {
   [courierId, changed] = [id, redraw];
   Object.assign(state, await outbox.open(marketInAddress(), id));
+  if (state.format !== FORMAT) Object.assign(state, { format: FORMAT, work: null });
   market.time = now();
   if (state.policy) useTimeZone(state.policy.timeZone);
 }
@@ -66,24 +72,40 @@ export const isClosing = () =>
   Boolean(state.work?.courier?.closing) || outbox.entries.some(({ method }) => method === "GoOffline");
 export const isOnline = () => isOnShift() && (!isClosing() || openStops().length > 0);
 
-/** Return the stops that are left, in order, as PlanStop with `key`, `job` and `hasArrived`. */
+/** Return a copy of a job with the `effect` of each waiting report: "arrives", "ends stop" or "ends job". */
+function withReports(known) {
+  const job = structuredClone(known);
+  for (const { request, effect } of outbox.entries.filter((entry) => entry.effect && entry.jobId === job.jobId)) {
+    const { stop: stopId, step, occurredTime, nobodyThere } = request.progress;
+    const stop = latestAttempt(job, stopOf(job, stopId) ?? job.stops.at(PICKUP_STEPS.includes(step) ? 0 : -1));
+    if (effect === "arrives") {
+      stop.arriveTime = occurredTime;
+      continue;
+    }
+    Object.assign(stop, {
+      state: step === "PROGRESS_STEP_FAILED" ? "STOP_STATE_FAILED" : "STOP_STATE_SERVED",
+      nobodyThere,
+    });
+    job.state = "JOB_STATE_PICKED_UP";
+    job.hasEnded = effect === "ends job" && !(nobodyThere && state.policy.hasFollowUps && stop.purpose !== RETURN);
+  }
+  return job;
+}
+
+const openJobs = () => (state.work?.jobs ?? []).map(withReports).filter(({ hasEnded }) => !hasEnded);
+const inJob = (job, stop) => ({ ...stop, job, jobId: job.jobId, key: `${job.jobId} ${stop.stopId}` });
+
+/** Return the stops at which nobody was there, in the form of openStops. */
+export const missed = () => openJobs().flatMap((job) => missedStops(job).map((stop) => inJob(job, stop)));
+
+/** Return the stops that are left, in order, as JobStop with `job`, `jobId` and `key`. */
 export function openStops() {
-  const reported = (effect, field, value) =>
-    outbox.entries.some((entry) => entry.effect === effect && entry[field] === value);
-  const stops = (state.work?.courier?.plan ?? [])
-    .map((stop) => {
-      const job = state.work.jobs.find(({ jobId }) => jobId === stop.jobId);
-      const key = `${stop.jobId} ${stop.kind} ${stop.number ?? 0}`;
-      const arrival = {
-        STOP_KIND_PICKUP: job.state === "JOB_STATE_AT_PICKUP",
-        STOP_KIND_DROPOFF: job.dropoffArriveTime,
-        STOP_KIND_BETWEEN: job.stops?.[stop.number - 1]?.arriveTime,
-      }[stop.kind];
-      return { ...stop, key, job, hasArrived: Boolean(arrival) || reported("arrives", "stopKey", key) };
-    })
-    .filter(({ key, jobId }) => !reported("ends stop", "stopKey", key) && !reported("ends job", "jobId", jobId));
+  const open = openJobs().flatMap((job) => job.stops.filter(isOpen).map((stop) => inJob(job, stop)));
+  const stops = (state.work?.courier?.plan ?? []).flatMap(({ jobId, stopId }) =>
+    open.filter((stop) => stop.jobId === jobId && stop.stopId === stopId),
+  );
   // At the end of a shift, the jobs that are not picked up return to the queue.
-  const returned = isClosing() ? stops.filter(({ kind }) => kind === "STOP_KIND_PICKUP").map(({ jobId }) => jobId) : [];
+  const returned = isClosing() ? stops.filter(({ purpose }) => purpose === PICKUP).map(({ jobId }) => jobId) : [];
   return stops.filter(({ jobId }) => !returned.includes(jobId));
 }
 
@@ -131,6 +153,18 @@ function showClosed({ outcome }) {
   if (outcome === "OFFER_OUTCOME_TAKEN") notify(gettext("Another courier has accepted the offer first."));
 }
 
+const lossOf = ({ jobId, number }) =>
+  cancelled.has(jobId)
+    ? gettext("Job #{number} was cancelled.", { number })
+    : gettext("Job #{number} is no longer on your route.", { number });
+
+/** Remember that a job is cancelled. If GetCourier was faster than the stream, correct the notice of its loss. */
+function noteCancelled(job) {
+  const notice = state.notices.find(({ text }) => text === lossOf(job));
+  cancelled.add(job.jobId);
+  if (notice) notice.text = lossOf(job);
+}
+
 /** Say what the courier has lost without asking for it. ``sent``: their reports since the last state. */
 function showLosses(work, sent) {
   const hasLeft = sent.some(({ method }) => method === "GoOffline");
@@ -141,12 +175,7 @@ function showLosses(work, sent) {
       sent.some((entry) => entry.jobId === jobId && entry.effect === "ends job")
     )
       continue;
-    notify(
-      cancelled.has(jobId)
-        ? gettext("Job #{number} was cancelled.", { number })
-        : gettext("Job #{number} is no longer on your route.", { number }),
-      "warn",
-    );
+    notify(lossOf({ jobId, number }), "warn");
   }
   if (isOnShift() && !isClosing() && work.courier?.state === "COURIER_STATE_OFFLINE")
     notify(gettext("Your shift has ended. Go online to get offers again."), "warn");
@@ -191,6 +220,7 @@ async function readPolicy() {
     vehicles: capacities.map(({ vehicleType }) => vehicleType),
     timeZone: timeZone || "UTC",
     hasNoShows: Boolean(jobs.noShowAfter),
+    hasFollowUps: Boolean(jobs.nobodyThere?.followUp),
   };
   policyDate = localDate(now());
 }
@@ -203,6 +233,7 @@ async function readState() {
   });
   if (work.livePosition)
     state.behindMs = (epoch(work.livePosition.time) + seconds(work.livePosition.age)) * 1000 - Date.now();
+  await labelHandovers(work.jobs ?? []);
   if (!isWatching) showLosses(work, sent);
   const jobs = [...(work.jobs ?? []), ...(work.reservedJobs ?? [])];
   Object.assign(state, {
@@ -284,7 +315,7 @@ async function receive({ number, welcome, notice, offerClosed, job }) {
   if (number && BigInt(number) <= BigInt(state.lastReceived)) return;
   if (notice) await showNotice(notice);
   if (offerClosed) showClosed(offerClosed);
-  if (job?.state === "JOB_STATE_CANCELLED") cancelled.add(job.jobId);
+  if (job?.state === "JOB_STATE_CANCELLED") noteCancelled(job);
   state.lastReceived = number ?? state.lastReceived;
   sync();
 }

@@ -15,9 +15,10 @@ import {
   openDialog,
   toast,
 } from "/assets/shared/elements.js";
-import { placeName, shortTime, timestamp } from "/assets/shared/formats.js";
+import { shortTime, timestamp } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
+import { BETWEEN, cashAt, HANDOVER, PICKUP, RETURN, stopName } from "/assets/shared/stops.js";
 
 const CODE = "PROOF_KIND_CODE";
 const PHOTO = "PROOF_KIND_PHOTO";
@@ -26,48 +27,35 @@ const PROOFS = {
   [PHOTO]: [gettext("a photo"), photoField],
   PROOF_KIND_SIGNATURE: [gettext("a signature"), signatureField],
 };
+// The fields of a report that is about no single stop.
+export const WHOLE_JOB = { stop: 0 };
+// The [step, label] of the report of an arrival, and of those that end a stop, by its purpose.
+const ARRIVAL = ["ARRIVED", gettext("Arrived")];
+const ENDS = {
+  [PICKUP]: ["PICKED_UP", gettext("Picked up")],
+  [BETWEEN]: ["COMPLETED", gettext("Stop done")],
+  [RETURN]: ["COMPLETED", gettext("Returned")],
+  [HANDOVER]: ["COMPLETED", gettext("Taken over")],
+};
 
-/**
- * Return an open stop in one form for all its kinds: the fields of a Stop, its `name`, and [step, label] of its two
- * reports.
- */
-function described(stop) {
-  const { job, kind, number = 0 } = stop;
-  const { spec } = job;
-  const isRide = spec.kind === "JOB_KIND_RIDE";
-  const isReturn = job.followUp?.kind === "FOLLOW_UP_KIND_RETURN";
-  const arrived = gettext("Arrived");
-  const delivered = isRide ? gettext("Dropped off") : gettext("Delivered");
-  const ofKind = {
-    STOP_KIND_PICKUP: () => ({
-      name: gettext("Pickup"),
-      place: spec.pickup,
-      details: spec.content?.pickup,
-      after: job.readyTime ?? spec.pickupAfter ?? job.estimatedReadyTime,
-      before: spec.pickupBefore,
-      proof: spec.needsPickupCode && CODE,
-      arrival: ["ARRIVED", arrived],
-      end: ["PICKED_UP", gettext("Picked up")],
-    }),
-    STOP_KIND_BETWEEN: () => ({
-      name: gettext("Stop {number}", { number }),
-      ...spec.stops[number - 1],
-      arrival: ["ARRIVED", arrived],
-      end: ["COMPLETED", gettext("Stop done")],
-    }),
-    STOP_KIND_DROPOFF: () => ({
-      name: isReturn ? gettext("Return") : gettext("Drop-off"),
-      place: spec.dropoff,
-      details: spec.content?.dropoff,
-      after: spec.dropoffAfter,
-      before: job.promiseTime,
-      proof: spec.proof,
-      arrival: ["ARRIVED_AT_DROPOFF", arrived],
-      end: ["COMPLETED", isReturn ? gettext("Returned") : delivered],
-    }),
-  }[kind]();
-  const cash = job.cash?.find((due) => due.kind === kind && (due.number ?? 0) === number)?.amount;
-  return { ...stop, ...ofKind, number, isRide, isPickup: kind === "STOP_KIND_PICKUP", cash };
+/** Return a stop of openStops with its `name`, its `cash`, the report of its `end`, and the times that count now. */
+export function described(stop) {
+  const { job, purpose, after, before } = stop;
+  const isRide = job.kind === "JOB_KIND_RIDE";
+  const isPickup = purpose === PICKUP;
+  const isLast = stop.stopId === job.stops.at(-1).stopId;
+  return {
+    ...stop,
+    isRide,
+    isPickup,
+    isLast,
+    hasArrived: Boolean(stop.arriveTime),
+    name: stopName(stop),
+    cash: cashAt(job, stop),
+    end: ENDS[purpose] ?? ["COMPLETED", isRide ? gettext("Dropped off") : gettext("Delivered")],
+    after: isPickup ? (job.readyTime ?? after ?? job.estimatedReadyTime) : after,
+    before: isLast ? job.promiseTime : before,
+  };
 }
 
 /** Group open stops into visits. A visit is a list of consecutive pickups at one position, or of one other stop. */
@@ -85,12 +73,12 @@ export function visitsOf(stops) {
 // The keys of the pickups that the courier has unticked in the list of a visit.
 const notReady = new Set();
 
-const jobName = ({ job }) => gettext("Job #{number}", { number: job.number });
+export const jobName = ({ job }) => gettext("Job #{number}", { number: job.number });
 const visitName = (visit) =>
   visit.length > 1 ? ngettext("{count} job", "{count} jobs", visit.length) : jobName(visit[0]);
-const numberAndReference = ({ job }) => [`#${job.number}`, job.spec.reference].filter(Boolean).join(" · ");
+const numberAndReference = ({ job }) => [`#${job.number}`, job.reference].filter(Boolean).join(" · ");
 const phoneOf = (stop) => stop.details?.phone || stop.job.clientPhone;
-const callLink = (phone, text, size = "") =>
+export const callLink = (phone, text, size = "") =>
   el("a", { class: `button ${size}`, href: `tel:${phone.replace(/\(0\)|[^+\d]/g, "")}` }, icon("phone"), text);
 const cashNotice = ({ cash }) =>
   cash &&
@@ -104,16 +92,16 @@ const cashNotice = ({ cash }) =>
 
 // --- reports
 
-/** Report a step that happens now at these stops. ``effect``: what it does to the route; see openStops. */
-async function reportStep(stops, [step, label], effect, more = {}) {
+/** Report a step that happens now at these stops. ``effect``: what it does to the route; see withReports. */
+export async function reportStep(stops, [step, label], effect, more = {}) {
   const progress = { step: `PROGRESS_STEP_${step}`, occurredTime: timestamp(Date.now() / 1000), ...more };
   if (place.position) await outbox.addPosition(place.position);
   await Promise.all(
     stops.map((stop) =>
       report(
         "ReportProgress",
-        { progress: { jobId: stop.jobId, stop: stop.number, ...progress } },
-        { jobId: stop.jobId, stopKey: stop.key, effect, label: `${jobName(stop)}: ${label}`, phone: phoneOf(stop) },
+        { progress: { jobId: stop.jobId, stop: stop.stopId, ...progress } },
+        { jobId: stop.jobId, effect, label: `${jobName(stop)}: ${label}`, phone: phoneOf(stop) },
       ),
     ),
   );
@@ -122,12 +110,12 @@ async function reportStep(stops, [step, label], effect, more = {}) {
 const addProof = (stop, kind, content) =>
   outbox.add(
     "AddProof",
-    { jobId: stop.jobId, kind, content, stop: stop.number },
+    { jobId: stop.jobId, kind, content, stop: stop.stopId },
     { jobId: stop.jobId, label: `${jobName(stop)}: ${PROOFS[kind][0]}` },
   );
-const ending = ({ kind }) => (kind === "STOP_KIND_DROPOFF" ? "ends job" : "ends stop");
+const ending = ({ isLast }) => (isLast ? "ends job" : "ends stop");
 
-async function finish(stop, proof) {
+export async function finish(stop, proof) {
   if (proof && stop.proof !== CODE) await addProof(stop, stop.proof, proof);
   await reportStep([stop], stop.end, ending(stop), stop.proof === CODE ? { code: proof } : {});
 }
@@ -140,14 +128,16 @@ async function askToFinish(visit) {
   const plain = ticked.filter(({ proof, cash }) => !proof && !cash);
   const [stop] = ticked;
   if (!stop) throw new Error(gettext("Tick the jobs that you have picked up."));
-  if (plain.length) {
-    await reportStep(plain, stop.end, ending(stop));
-    return;
-  }
+  if (plain.length) await reportStep(plain, stop.end, ending(stop));
+  else askForProof(stop, (proof) => finish(stop, proof));
+}
+
+/** Ask for the proof and the cash of a stop. ``done(proof)``: reports its end. */
+export function askForProof(stop, done) {
   const proof = stop.proof ? PROOFS[stop.proof][1]() : null;
   const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
-    await finish(stop, await proof?.read());
+    await done(await proof?.read());
     dialog.close();
   });
   const confirm = el(
@@ -156,7 +146,7 @@ async function askToFinish(visit) {
     stop.cash ? gettext("I have {amount}", { amount: moneyOf(stop.cash) }) : stop.end[1],
   );
   const dialog = openDialog(
-    `${jobName(stop)} · ${stop.name}`,
+    `${jobName(stop)} · ${stop.name.title}`,
     el("form", { onsubmit }, cashNotice(stop), proof?.element, problem, confirm),
     "narrow",
   );
@@ -184,21 +174,29 @@ function failuresAt(stop) {
       ],
     ];
   }
+  const canFail = stop.purpose !== HANDOVER;
   return [
-    !stop.isRide && [
-      gettext("Nobody is there"),
-      gettext("A second attempt or the return can follow. The page shows it when it is connected."),
-      "FAILED",
-      ending(stop),
-      { nobodyThere: true },
-    ],
-    stop.number && [gettext("I cannot serve this stop"), gettext("The job goes on without it."), "FAILED", "ends stop"],
+    canFail &&
+      !stop.isRide && [
+        gettext("Nobody is there"),
+        gettext("A second attempt or the return can follow. The page shows it when it is connected."),
+        "FAILED",
+        ending(stop),
+        { nobodyThere: true },
+      ],
+    canFail &&
+      !stop.isLast && [
+        gettext("I cannot serve this stop"),
+        gettext("The job goes on without it."),
+        "FAILED",
+        "ends stop",
+      ],
     [
       gettext("I cannot finish this job"),
       gettext("The job ends as failed. Call an operator about what you carry."),
       "FAILED",
       "ends job",
-      { stop: 0 },
+      WHOLE_JOB,
     ],
   ];
 }
@@ -256,16 +254,14 @@ function askForFailedJob(visit) {
 export function visitControls(visit, problem) {
   const [stop] = visit;
   const ahead = visit.filter(({ hasArrived }) => !hasArrived);
-  const next = attempting(problem, () =>
-    ahead.length ? reportStep(ahead, stop.arrival, "arrives") : askToFinish(visit),
-  );
+  const next = attempting(problem, () => (ahead.length ? reportStep(ahead, ARRIVAL, "arrives") : askToFinish(visit)));
   return el(
     "div",
     { class: "pair" },
     button(gettext("Problem"), () => (visit.length > 1 ? askForFailedJob(visit) : askForFailure(stop)), {
       class: "large",
     }),
-    button((ahead.length ? stop.arrival : stop.end)[1], next, {
+    button((ahead.length ? ARRIVAL : stop.end)[1], next, {
       id: "next-step",
       class: "large primary",
       icon: ahead.length ? "pin" : "check",
@@ -283,15 +279,13 @@ function windowOf({ after, before }) {
   );
 }
 
-const goodsOf = ({ job }) => job.spec.content?.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`);
+const goodsOf = ({ job }) => job.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`);
 
 function factsOf(stop) {
-  const {
-    clientName,
-    spec: { load = {}, reference },
-  } = stop.job;
+  const { clientName, reference, stops } = stop.job;
+  const load = stops[0].loaded ?? {};
   return [
-    [gettext("Ask for"), stop.details?.contactName],
+    [gettext("Ask for"), stop.name.contact],
     [gettext("Time"), windowOf(stop)],
     [gettext("Client"), clientName],
     [gettext("Reference"), reference],
@@ -350,8 +344,8 @@ function headingOf(visit) {
   const [{ name, isPickup, place }] = visit;
   const title = el("strong", { class: "job" }, visitName(visit));
   const parts = [
-    el("div", { class: "title" }, title, badge(name, isPickup ? "warn" : "info")),
-    el("h2", { class: "address" }, placeName(place)),
+    el("div", { class: "title" }, title, badge(name.title, isPickup ? "warn" : "info")),
+    el("h2", { class: "address" }, name.address),
   ];
   if (place.approximate) {
     const warning = gettext("The map lacks this house. The navigation ends nearby, so look for the address.");
@@ -379,11 +373,13 @@ function stopButtons({ place, details }, phone) {
 export function laterVisit(visit, choose) {
   const [stop] = visit;
   const content = [
-    el("strong", {}, placeName(stop.place)),
+    el("strong", {}, stop.name.address),
     el(
       "span",
       { class: "quiet" },
-      [visitName(visit), stop.name, ...new Set(visit.map(windowOf))].filter(Boolean).join(" · "),
+      [visitName(visit), stop.name.title, stop.name.contact, ...new Set(visit.map(windowOf))]
+        .filter(Boolean)
+        .join(" · "),
     ),
   ];
   return el(

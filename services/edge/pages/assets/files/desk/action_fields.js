@@ -2,7 +2,7 @@
 // the request.
 import { nameOf, numberOf } from "/assets/desk/board.js";
 import { knownCouriers } from "/assets/desk/courier_list.js";
-import { AddressField } from "/assets/orders/fields.js";
+import { placeField } from "/assets/orders/fields.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, choice, el, field } from "/assets/shared/elements.js";
 import {
@@ -11,7 +11,6 @@ import {
   localDate,
   localTime,
   minutes,
-  placeName,
   seconds,
   timestamp,
   typedDayEnd,
@@ -19,6 +18,15 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import {
+  dropoffOf,
+  isOpen,
+  latestAttempt,
+  missedStops,
+  returnSentence,
+  routeOf,
+  stopName,
+} from "/assets/shared/stops.js";
 
 const amountLabel = () => gettext("Amount in {currency}", { currency: market.currency.code });
 const isoTime = (typed) => timestamp(typedTime(typed));
@@ -35,7 +43,7 @@ export function adjustment({ recentJobs = [] }) {
   const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
   const job = choice({}, [
     ["", gettext("none")],
-    ...recentJobs.map((one) => [one.jobId, `${numberOf(one)} ${placeName(one.spec.dropoff)}`]),
+    ...recentJobs.map((one) => [one.jobId, `${numberOf(one)} ${stopName(dropoffOf(one)).address}`]),
   ]);
   return {
     controls: [field(amountLabel(), amount), field(gettext("For which job?"), job)],
@@ -190,18 +198,6 @@ export function assignment(about, mustAgree = false) {
   };
 }
 
-/** An address that the operator must choose from the suggestions. */
-function placeField(label, required = false) {
-  const address = new AddressField(label, () => {
-    address.input.setCustomValidity(
-      address.place || !address.input.value ? "" : gettext("Choose one of the suggestions."),
-    );
-    if (address.place) address.element.dispatchEvent(new Event("input", { bubbles: true })); // for the preview
-  });
-  address.input.required = required;
-  return { control: address.element, place: () => address.place ?? undefined };
-}
-
 export function handover(about) {
   const { controls, values } = assignment(about, true);
   const where = placeField(gettext("Where? Empty: where the present courier is"));
@@ -211,16 +207,16 @@ export function handover(about) {
   };
 }
 
-export function stop({ jobs: [{ spec, pickupTime }] }) {
-  const between = (spec.stops ?? []).map((_, place) => [
-    `BETWEEN:${place + 1}`,
-    gettext("Stop {number}", { number: place + 1 }),
-  ]);
-  const which = choice({}, [
-    ["DROPOFF:0", gettext("Drop-off")],
-    ...(pickupTime ? [] : [["PICKUP:0", gettext("Pickup")]]),
-    ...between,
-  ]);
+const stopChoice = (stops) =>
+  choice(
+    {},
+    stops.map((one) => [one.stopId, stopName(one).line]),
+  );
+
+/** A stop that is open or has failed, and its new address. The drop-off comes first. */
+export function stop({ jobs: [job] }) {
+  const attempts = new Set([dropoffOf(job), ...routeOf(job).map((one) => latestAttempt(job, one))]);
+  const which = stopChoice([...attempts].filter(({ state }) => state !== "STOP_STATE_SERVED"));
   const where = placeField(gettext("New address"), true);
   const late = el("input", { type: "checkbox" });
   return {
@@ -229,22 +225,38 @@ export function stop({ jobs: [{ spec, pickupTime }] }) {
       where.control,
       el("label", { class: "check" }, late, gettext("Allow drop-offs later than promised")),
     ],
-    values: () => {
-      const [kind, place] = which.value.split(":");
-      return {
-        change: { stop: `STOP_KIND_${kind}`, number: Number(place), place: where.place(), acceptLate: late.checked },
-      };
-    },
+    values: () => ({ change: { stopId: Number(which.value), place: where.place(), acceptLate: late.checked } }),
+  };
+}
+
+/** The stop at which the courier tries again. ``where``: the field for its new address, if it gets one. */
+export function secondAttempt({ jobs: [job] }, where = null) {
+  const which = stopChoice(missedStops(job));
+  return {
+    controls: [field(gettext("Stop"), which), where?.control],
+    values: () => ({
+      completion: { step: "PROGRESS_STEP_TRY_AGAIN", stop: Number(which.value), place: where?.place() },
+    }),
+  };
+}
+
+export const correctedAttempt = (about) => secondAttempt(about, placeField(gettext("New address"), true));
+
+export function returnPlace({ jobs: [job] }) {
+  const where = placeField(gettext("Another address (optional)"));
+  return {
+    controls: [el("p", {}, returnSentence(job)), where.control],
+    values: () => ({ completion: { step: "PROGRESS_STEP_RETURN", place: where.place() } }),
   };
 }
 
 /** The step that the courier has done: the whole job, the pickup, or the next stop between. */
 export function completion({ jobs: [job] }) {
-  const next = (job.stops ?? []).findIndex(({ endTime }) => !endTime) + 1;
+  const next = job.stops.slice(1, -1).find(isOpen);
   const steps = [
     ["COMPLETED:0", gettext("The whole job")],
-    !job.pickupTime && ["PICKED_UP:0", gettext("The pickup")],
-    next && [`COMPLETED:${next}`, gettext("Stop {number}", { number: next })],
+    isOpen(job.stops[0]) && ["PICKED_UP:0", gettext("The pickup")],
+    next && [`COMPLETED:${next.stopId}`, stopName(next).line],
   ];
   const done = choice({}, steps.filter(Boolean));
   const time = el("input", { type: "datetime-local" });
@@ -254,11 +266,11 @@ export function completion({ jobs: [job] }) {
       field(gettext("When?"), time, gettext("Empty: now, without pay or fare for waiting.")),
     ],
     values: () => {
-      const [step, place] = done.value.split(":");
+      const [step, stopId] = done.value.split(":");
       return {
         completion: {
           step: `PROGRESS_STEP_${step}`,
-          stop: Number(place),
+          stop: Number(stopId),
           ...(time.value && { occurredTime: isoTime(time.value) }),
         },
       };

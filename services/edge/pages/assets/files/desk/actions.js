@@ -4,6 +4,7 @@ import {
   adjustment,
   assignment,
   completion,
+  correctedAttempt,
   delay,
   documents,
   fault,
@@ -12,6 +13,8 @@ import {
   notice,
   pause,
   refund,
+  returnPlace,
+  secondAttempt,
   settlement,
   stop,
 } from "/assets/desk/action_fields.js";
@@ -19,6 +22,7 @@ import { numberOf } from "/assets/desk/board.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
+import { FOLLOW_UPS, hasOnlyFollowUps, missedStops } from "/assets/shared/stops.js";
 
 const TAKEN = ["ASSIGNED", "AT_PICKUP"];
 const WAITING = ["QUEUED", "OFFERED"];
@@ -34,6 +38,8 @@ const someIn =
     jobs.some(({ state }) => states.includes(state.replace("JOB_STATE_", "")));
 const someReserved = ({ jobs }) => jobs.some(({ reservation }) => reservation?.agreeTime);
 const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(about);
+const isMissed = ({ jobs }) => jobs.length === 1 && missedStops(jobs[0]).length > 0;
+const canReturn = (about) => isMissed(about) && hasOnlyFollowUps(about.jobs[0]);
 
 /** Whether ListCandidates compares couriers for a job. */
 export const hasCandidates = (job) => oneIn([...WAITING, ...TAKEN])({ jobs: [job] });
@@ -44,6 +50,8 @@ const NO_CONTACT = gettext("The courier cannot be reached");
 const BREAKDOWN = gettext("The vehicle has broken down");
 const MISTAKE = gettext("It was entered by mistake");
 const NO_COURIER = gettext("No courier is available");
+const WRONG_ADDRESS = gettext("The address was wrong");
+const NO_RECIPIENT = gettext("The recipient cannot be reached");
 const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED];
 const CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
@@ -72,6 +80,34 @@ const CHOICES_OF_COURIER = {
   },
 };
 const JOB_ACTIONS = {
+  TRY_AGAIN: {
+    name: FOLLOW_UPS.deliver,
+    kind: "RECORD_STEP",
+    possible: isMissed,
+    fields: secondAttempt,
+    reasons: [gettext("The recipient is there now"), CLIENT_ASKED],
+  },
+  TRY_ELSEWHERE: {
+    name: FOLLOW_UPS.correct,
+    kind: "RECORD_STEP",
+    possible: isMissed,
+    fields: correctedAttempt,
+    reasons: [WRONG_ADDRESS, CLIENT_ASKED],
+  },
+  RETURN_GOODS: {
+    name: FOLLOW_UPS.giveBack,
+    kind: "RECORD_STEP",
+    possible: canReturn,
+    fields: returnPlace,
+    reasons: [NO_RECIPIENT, CLIENT_ASKED],
+  },
+  END_WITHOUT_RETURN: {
+    name: FOLLOW_UPS.end,
+    kind: "RECORD_STEP",
+    possible: canReturn,
+    fields: () => ({ controls: [], values: () => ({ completion: { step: "PROGRESS_STEP_FAILED" } }) }),
+    reasons: [NO_RECIPIENT, CLIENT_ASKED],
+  },
   ...CHOICES_OF_COURIER,
   UNASSIGN_JOB: {
     name: gettext("Return to the queue"),
@@ -94,7 +130,7 @@ const JOB_ACTIONS = {
     name: gettext("Correct a stop"),
     possible: oneIn(OPEN),
     fields: stop,
-    reasons: [gettext("The address was wrong"), CLIENT_ASKED],
+    reasons: [WRONG_ADDRESS, CLIENT_ASKED],
   },
   COMPLETE_JOB: {
     name: gettext("Complete for the courier"),

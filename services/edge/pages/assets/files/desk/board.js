@@ -1,8 +1,8 @@
 // The board: jobs by state and couriers online, as OperationsService/WatchBoard streams them.
 import { ask, RETRY_MS, stream } from "/assets/shared/calls.js";
 import { button, el } from "/assets/shared/elements.js";
-import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { stopName } from "/assets/shared/stops.js";
 
 const PAGE = 50;
 const MOST = 500;
@@ -45,9 +45,11 @@ export const loadNames = (ids) =>
 
 export const nameOf = (personId) => names.get(personId) || personId;
 export const clientOf = (job) => job.clientName || nameOf(job.clientId);
-/** The first part of an address, without district and city. */
-export const shortName = (place) =>
-  place.label ? place.label.replace(/^((?:\d+\w?, )?[^,]+(?:, \d{1,4}\w?(?=,|$))?),.*/, "$1") : placeName(place);
+/** The first part of a stop's address, without district and city. */
+export const shortName = (stop) =>
+  stop.place.label
+    ? stop.place.label.replace(/^((?:\d+\w?, )?[^,]+(?:, \d{1,4}\w?(?=,|$))?),.*/, "$1")
+    : stopName(stop).address;
 export const numberOf = (job) => (job.number ? `#${job.number}` : job.jobId);
 
 /** Run ``changed()`` whenever the board changes. */
@@ -121,16 +123,6 @@ export const showMore = () =>
         },
         { class: "plain" },
       );
-
-/** Return {place, time} of a stop in a courier's plan. */
-export function stopOf({ kind, number: stop, expectedTime }, { spec, courier = {} }) {
-  if (kind === "STOP_KIND_PICKUP") return { place: spec.pickup, time: courier.expectedPickupTime ?? expectedTime };
-  if (kind === "STOP_KIND_DROPOFF") return { place: spec.dropoff, time: courier.expectedDropoffTime ?? expectedTime };
-  return {
-    place: spec.stops[stop - 1].place,
-    time: courier.expectedStopTimes?.at(stop - 1 - spec.stops.length) ?? expectedTime,
-  };
-}
 
 const COURIER_STATES = {
   OFFLINE: [gettext("offline"), ""],

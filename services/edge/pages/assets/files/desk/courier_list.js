@@ -11,7 +11,6 @@ import {
   onBoard,
   shortName,
   showMore,
-  stopOf,
 } from "/assets/desk/board.js";
 import { DRAGGED } from "/assets/desk/job_list.js";
 import { openInvitation } from "/assets/desk/people.js";
@@ -19,14 +18,10 @@ import { ask } from "/assets/shared/calls.js";
 import { $, button, el, icon, showItems } from "/assets/shared/elements.js";
 import { number, shortTime, vehicleName } from "/assets/shared/formats.js";
 import { gettext, locale, ngettext } from "/assets/shared/language.js";
+import { BETWEEN, DROPOFF, etaOf, PICKUP, stopName, stopOf } from "/assets/shared/stops.js";
 
 const RELOAD_MS = 60_000;
 const LISTED = 100;
-const ACTS = {
-  STOP_KIND_PICKUP: gettext("Pick up"),
-  STOP_KIND_DROPOFF: gettext("Drop off"),
-  STOP_KIND_BETWEEN: gettext("Stop"),
-};
 const byName = new Intl.Collator(locale, { numeric: true }).compare;
 // listed: the ids of the people who are listed as couriers. chosenOne: what the panel knows about a courier.
 let listed = [];
@@ -58,16 +53,17 @@ export function dropTarget(courierId) {
 /** Return what the stops of a plan show. ``jobs``: by id. */
 export const stopItems = (plan = [], jobs = board.jobs) =>
   plan
-    .filter(({ jobId }) => jobs.has(jobId))
-    .map((stop) => {
-      const job = jobs.get(stop.jobId);
-      const { place, time } = stopOf(stop, job);
+    .filter(({ jobId, stopId }) => jobs.has(jobId) && stopOf(jobs.get(jobId), stopId))
+    .map(({ jobId, stopId, expectedTime }) => {
+      const job = jobs.get(jobId);
+      const stop = stopOf(job, stopId);
       return {
-        jobId: job.jobId,
+        jobId,
         job: numberOf(job),
-        kind: stop.kind,
-        place: shortName(place),
-        time: shortTime(time),
+        purpose: stop.purpose,
+        name: stopName(stop),
+        place: shortName(stop),
+        time: shortTime(etaOf(job, stop) ?? expectedTime),
         isChosen: job.jobId === chosenId("job"),
       };
     });
@@ -77,28 +73,28 @@ function visitsOf(stops) {
   const visits = [];
   for (const stop of stops) {
     const [first] = visits.at(-1) ?? [];
-    if ([first?.kind, stop.kind].every((kind) => kind === "STOP_KIND_PICKUP") && first.place === stop.place)
-      visits.at(-1).push(stop);
+    if (first?.purpose === PICKUP && stop.purpose === PICKUP && first.place === stop.place) visits.at(-1).push(stop);
     else visits.push([stop]);
   }
   return visits;
 }
 
 function visitItem(visit) {
-  const [{ job, kind, place, time }] = visit;
+  const [{ job, purpose, name, place, time }] = visit;
+  const isOrdered = [PICKUP, BETWEEN, DROPOFF].includes(purpose);
   const isOne = visit.length === 1;
   const title = isOne ? job : ngettext("{count} job", "{count} jobs", visit.length);
   const link = linkTo(
     isOne ? "job" : "jobs",
     visit.map(({ jobId }) => jobId).join(","),
     el("time", {}, time),
-    el("span", { class: "unseen" }, ACTS[kind]),
+    isOrdered && el("span", { class: "unseen" }, name.title),
     el("strong", { class: "number" }, title),
     el("span", { class: "cut" }, place),
   );
-  link.title = `${ACTS[kind]}: ${visit.map((stop) => stop.job).join(", ")}, ${place}`;
-  const item = el("li", {}, link);
-  item.classList.toggle("done", kind !== "STOP_KIND_PICKUP");
+  link.title = `${visit.map((stop) => stop.job).join(", ")}: ${name.line}`;
+  const item = el("li", {}, link, !isOrdered && el("p", { class: "quiet" }, name.title));
+  item.classList.toggle("done", purpose !== PICKUP);
   item.classList.toggle(
     "related",
     visit.some(({ isChosen }) => isChosen),

@@ -6,6 +6,7 @@ import { $, badge, el, icon, showItems } from "/assets/shared/elements.js";
 import { epoch, jobState, moment, number, shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+import { BETWEEN, dropoffOf, missedStops, routeOf, stopFailure } from "/assets/shared/stops.js";
 
 const TITLES = {
   ATTENTION: gettext("Needs attention"),
@@ -27,13 +28,13 @@ function isLate({ promiseTime, courier, endTime }) {
 }
 
 /** The time that matters in a job's row: its end, the pickup of a scheduled job, or its promise. */
-function timeOf({ state, spec, promiseTime, endTime }) {
+function timeOf({ state, stops, promiseTime, endTime }) {
   if (endTime) return shortTime(endTime);
-  if (state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(spec.pickupAfter) });
+  if (state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(stops[0].after) });
   return promiseTime ? gettext("by {time}", { time: shortTime(promiseTime) }) : "";
 }
 
-/** Return what the row of a job shows. ``label``: [text, tone] of a badge; without it, only an unusual end has one. */
+/** Return what the row of a job shows. ``label``: [text, tone] of a badge; without it, only a failure has one. */
 export function jobItem(job, label = null) {
   const isUnusual = job.endTime && job.state !== "JOB_STATE_COMPLETED";
   return {
@@ -41,10 +42,10 @@ export function jobItem(job, label = null) {
     number: numberOf(job),
     client: clientOf(job),
     courier: job.courierId ? nameOf(job.courierId) : "",
-    label: label ?? (isUnusual ? jobState(job.state) : null),
-    from: shortName(job.spec.pickup),
-    to: shortName(job.spec.dropoff),
-    stops: job.spec.stops?.length ?? 0,
+    label: label ?? (isUnusual ? jobState(job) : missedStops(job).map(stopFailure)[0]),
+    from: shortName(job.stops[0]),
+    to: shortName(dropoffOf(job)),
+    stops: routeOf(job).filter(({ purpose }) => purpose === BETWEEN).length,
     time: timeOf(job),
     eta: shortTime(job.courier?.expectedDropoffTime),
     isLate: isLate(job),
@@ -207,7 +208,7 @@ function drawGroup({ kind, jobIds = [], count = 0 }, listed) {
   const isCut = name === "DONE" && count >= board.size;
   const plus = isCut ? "+" : "";
   const { total, jump } = groups[name];
-  const items = jobs.map((job) => jobItem(job, name === "LATE" ? jobState(job.state) : null));
+  const items = jobs.map((job) => jobItem(job, name === "LATE" ? jobState(job) : missedStops(job).map(stopFailure)[0]));
   const more = count > jobIds.length || isCut ? [{ id: "", more: board.size }] : [];
   showGroup(name, [...items, ...more], number(count - jobIds.length + jobs.length) + plus);
   total.textContent = number(count) + plus;

@@ -16,7 +16,6 @@ import {
   minutes,
   moment,
   number,
-  placeName,
   plainName,
   seconds,
   shortTime,
@@ -25,6 +24,7 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
+import { cashAt, etaOf, labelHandovers, stopFailure, stopName } from "/assets/shared/stops.js";
 
 const SUGGESTED = 3;
 const ESTIMATES = {
@@ -57,68 +57,29 @@ function termsOf({ place, after, before, serviceTime }) {
   return terms;
 }
 
-/** What has happened at a stop between pickup and drop-off. */
-function outcomeOf({ failed, nobodyThere, handoverTime, reason }) {
-  const remarks = [];
-  if (handoverTime) remarks.push(gettext("handover"));
-  if (nobodyThere) remarks.push(gettext("nobody there"));
-  else if (failed) remarks.push(gettext("not served"));
-  if (reason) remarks.push(reason);
-  return remarks;
-}
-
-/** One stop. ``done``: when it was served. ``eta``: when it will be. */
-function stopItem(title, stop, { done, eta, remarks = [] }) {
-  const { place, details = {} } = stop;
+function stopItem(job, stop) {
+  const { state, details = {}, code, reason } = stop;
+  const { title, contact, address } = stopName(stop);
+  const failure = stopFailure(stop);
+  const cash = cashAt(job, stop);
+  const remarks = [
+    reason,
+    code && gettext("code {code}", { code }),
+    cash && gettext("collect {amount}", { amount: moneyOf(cash) }),
+  ];
   return el(
     "li",
-    { class: done && "done" },
-    el("p", { class: "line quiet" }, title, el("time", {}, timeAtStop(done, eta))),
-    el("strong", {}, placeName(place)),
+    { class: state === "STOP_STATE_SERVED" && "done" },
+    el(
+      "p",
+      { class: "line quiet" },
+      el("span", {}, title, failure && " ", failure && badge(...failure)),
+      el("time", {}, timeAtStop(stop.endTime, etaOf(job, stop))),
+    ),
+    el(state === "STOP_STATE_REMOVED" ? "s" : "strong", {}, address),
     line("quiet", ...termsOf(stop), ...remarks),
-    line("", details.contactName, phoneLink(details.phone)),
+    line("", contact, phoneLink(details.phone)),
     line("note", details.instructions),
-  );
-}
-
-function stopsOf(job) {
-  const { spec, courier = {}, cash = [] } = job;
-  const open = courier.expectedStopTimes ?? [];
-  const end = (name) => ({
-    place: spec[name],
-    after: spec[`${name}After`],
-    before: spec[`${name}Before`],
-    serviceTime: spec[`${name}ServiceTime`],
-    details: spec.content?.[name],
-  });
-  const code = (text) => text && gettext("code {code}", { code: text });
-  const due = (kind, stop = 0) =>
-    cash
-      .filter((one) => one.kind === kind && (one.number ?? 0) === stop)
-      .map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) }));
-  const between = (spec.stops ?? []).map((stop, place) => {
-    const record = job.stops?.[place] ?? {};
-    const remarks = [...outcomeOf(record), code(record.code), ...due("STOP_KIND_BETWEEN", place + 1)];
-    return stopItem(gettext("Stop {number}", { number: place + 1 }), stop, {
-      done: record.endTime,
-      eta: open.at(place - spec.stops.length),
-      remarks,
-    });
-  });
-  return el(
-    "ol",
-    { class: "steps", id: "stops" },
-    stopItem(gettext("Pickup"), end("pickup"), {
-      done: job.pickupTime,
-      eta: courier.expectedPickupTime,
-      remarks: [code(job.pickupCode)],
-    }),
-    ...between,
-    stopItem(gettext("Drop-off"), end("dropoff"), {
-      done: job.state === "JOB_STATE_COMPLETED" && job.endTime,
-      eta: courier.expectedDropoffTime,
-      remarks: [code(job.dropoffCode), ...due("STOP_KIND_DROPOFF")],
-    }),
   );
 }
 
@@ -247,11 +208,6 @@ function courierPart(job, candidates) {
 
 // --- money and other facts
 
-function followUpName({ kind, returned }) {
-  if (kind === "FOLLOW_UP_KIND_SECOND_ATTEMPT") return gettext("second attempt");
-  return returned ? gettext("goods returned") : gettext("goods return to the pickup");
-}
-
 /** What a job costs and pays: as agreed, and after its end as the ledger has it. */
 function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp }) {
   const text = (amount) => money(amount, currencyOf(fare?.total));
@@ -260,7 +216,7 @@ function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp
   return [
     [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
     [gettext("pay"), ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
-    [gettext("follow-up"), followUp && `${followUpName(followUp)}, +${text(followUp.fareMinorUnits)}`],
+    [gettext("fare for follow-ups"), ifAny(followUp?.fareMinorUnits)],
     [gettext("expenses"), ifAny(sum(expenses.map((one) => minorUnits(one.minorUnits))))],
     [gettext("held for a review"), ifAny(booked?.heldMinorUnits)],
     [gettext("refused after a review"), ifAny(booked?.refusedMinorUnits)],
@@ -276,8 +232,8 @@ const factsOf = (job) =>
     ...pendingFacts(job),
     [gettext("ordered time at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))],
     [gettext("trip estimated by"), ESTIMATES[job.tripSource]],
-    [gettext("parcels"), job.spec.load?.parcels && number(job.spec.load.parcels)],
-    [gettext("items"), job.spec.content?.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`).join(", ")],
+    [gettext("parcels"), job.stops[0].loaded?.parcels && number(job.stops[0].loaded.parcels)],
+    [gettext("items"), job.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`).join(", ")],
   ]);
 
 async function showProofs(job) {
@@ -326,6 +282,7 @@ export async function jobPanel(jobId) {
   const [holder] = await Promise.all([
     isMissing ? ask("CourierService/GetCourier", { courierId: job.courierId }) : null,
     loadNames([job.courierId, job.reservation?.courierId]),
+    labelHandovers([job]),
   ]);
   const listed = board.jobs.get(jobId);
   if (listed?.sequence === job.sequence) job.courier = listed.courier; // the same ETAs as in the lists
@@ -335,12 +292,12 @@ export async function jobPanel(jobId) {
   buttons.push(...actionButtons({ title, jobs: [job], candidates }));
   return {
     title,
-    label: jobState(job.state),
+    label: jobState(job),
     view: { job, found: holder },
     parts: [
-      line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.spec.reference),
+      line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.reference),
       needNotice(jobId),
-      stopsOf(job),
+      el("ol", { class: "steps", id: "stops" }, ...job.stops.map((stop) => stopItem(job, stop))),
       factsOf(job),
       (job.courierId || !job.endTime) && courierPart(job, candidates),
       el("div", { class: "buttons", id: "actions" }, ...buttons),
@@ -350,7 +307,7 @@ export async function jobPanel(jobId) {
 }
 
 export const jobRows = (jobs) =>
-  el("ul", { class: "rows jobs", id: "subject-jobs" }, ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))));
+  el("ul", { class: "rows jobs", id: "subject-jobs" }, ...jobs.map((job) => jobRow(jobItem(job, jobState(job)))));
 
 export async function jobsPanel(ids) {
   const jobs = [];

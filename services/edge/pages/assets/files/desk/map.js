@@ -9,6 +9,7 @@ import { $, colour, el } from "/assets/shared/elements.js";
 import { jobState, placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { collection, coordinates, feature, lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
+import { routeOf } from "/assets/shared/stops.js";
 
 // A market with more jobs in progress, or more couriers, than this has dots for them.
 const MOST_PINS = 60;
@@ -21,8 +22,7 @@ const DELAY_MS = 300;
 const MARGIN = 56;
 const DOT = ["interpolate", ["linear"], ["zoom"], 10, 2.5, 15, 6];
 
-const placesOf = ({ spec }) =>
-  [spec.pickup, ...(spec.stops ?? []).map(({ place }) => place), spec.dropoff].map(({ position }) => position);
+const placesOf = (job) => routeOf(job).map(({ place }) => place.position);
 const point = ([latitude, longitude], properties) => feature("Point", [longitude, latitude], properties);
 const onclick = (kind, id) => (event) => {
   event.stopPropagation();
@@ -74,13 +74,13 @@ function layers() {
 
 /** The pin of a job: a ride at its pickup until then, and a delivery where it goes. */
 function jobPin(job) {
-  const isAtPickup = job.spec.kind === "JOB_KIND_RIDE" && job.state !== "JOB_STATE_PICKED_UP";
-  const { position } = isAtPickup ? job.spec.pickup : job.spec.dropoff;
+  const isAtPickup = job.kind === "JOB_KIND_RIDE" && job.state !== "JOB_STATE_PICKED_UP";
+  const { position } = job.stops.at(isAtPickup ? 0 : -1).place;
   return {
     id: `job ${job.jobId}`,
     position,
     text: job.number ?? "",
-    class: jobState(job.state)[1] || "off",
+    class: jobState(job)[1] || "off",
     onclick: onclick("job", job.jobId),
   };
 }
@@ -101,8 +101,8 @@ function courierPin(one, chosenId) {
 
 /** One pin for each place at which deliveries wait for their pickup. */
 function shopPins(jobs) {
-  const waiting = jobs.filter(({ spec, state }) => spec.kind !== "JOB_KIND_RIDE" && state !== "JOB_STATE_PICKED_UP");
-  const shops = new Map(waiting.map(({ spec: { pickup } }) => [String(coordinates(pickup.position)), pickup]));
+  const waiting = jobs.filter(({ kind, state }) => kind !== "JOB_KIND_RIDE" && state !== "JOB_STATE_PICKED_UP");
+  const shops = new Map(waiting.map(({ stops: [{ place }] }) => [String(coordinates(place.position)), place]));
   return [...shops].map(([id, place]) => ({
     id,
     position: place.position,
@@ -366,7 +366,7 @@ class DeskMap {
   }
 
   #lineAhead({ courier: { courierId, plan }, livePosition }) {
-    const stops = plan.map(({ jobId, kind, number }) => [jobId, kind, number]).join();
+    const stops = plan.map(({ jobId, stopId }) => [jobId, stopId]).join();
     const route = this.#route("CourierService/GetPlanRoute", { courierId }, stops);
     return ahead(route, livePosition.position);
   }

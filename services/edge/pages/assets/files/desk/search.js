@@ -40,7 +40,7 @@ async function find(text) {
   ]);
   const ids = jobs.map(({ jobId }) => jobId);
   const rows = [
-    ...jobs.map((job) => jobRow(jobItem(job, jobState(job.state)))),
+    ...jobs.map((job) => jobRow(jobItem(job, jobState(job)))),
     ...couriers.map(({ courier: { courierId } }) =>
       result("courier", courierId, nameOf(courierId), gettext("courier")),
     ),

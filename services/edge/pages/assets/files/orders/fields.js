@@ -1,5 +1,4 @@
-// What the order form and the import share: the fields for a client, an address and the kind of job, and the texts of
-// errors.
+// What forms share: the fields for a client, an address and the kind of job, and the texts of errors.
 import { combobox } from "/assets/orders/combobox.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { choice, el, field } from "/assets/shared/elements.js";
@@ -79,6 +78,22 @@ export class AddressField {
     Object.assign(this, { place, isRough });
     this.input.value = placeName(place) ?? "";
   }
+}
+
+/** An address that the viewer must choose from the suggestions. Those around the position ``near`` come first. */
+export function placeField(label, required = false, near = undefined) {
+  const address = new AddressField(
+    label,
+    () => {
+      address.input.setCustomValidity(
+        address.place || !address.input.value ? "" : gettext("Choose one of the suggestions."),
+      );
+      if (address.place) address.element.dispatchEvent(new Event("input", { bubbles: true })); // for the preview
+    },
+    () => near,
+  );
+  address.input.required = required;
+  return { control: address.element, place: () => address.place ?? undefined };
 }
 
 async function searchAddresses(text, near, signal) {

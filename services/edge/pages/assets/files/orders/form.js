@@ -35,6 +35,7 @@ import {
 import { gettext } from "/assets/shared/language.js";
 import { lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
 import { AMOUNT, market, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
+import { dropoffOf, stopName } from "/assets/shared/stops.js";
 
 const MOST_STOPS = 8;
 const PAUSE_MS = 250;
@@ -75,17 +76,11 @@ function showPlaced(job, another) {
   const dialog = openDialog(
     gettext("Job #{number} is placed", { number: job.number }),
     [
-      el(
-        "ol",
-        { class: "steps" },
-        ...[job.spec.pickup, ...(job.spec.stops ?? []).map(({ place }) => place), job.spec.dropoff].map((place) =>
-          el("li", {}, placeName(place)),
-        ),
-      ),
+      el("ol", { class: "steps" }, ...job.stops.map((stop) => el("li", {}, stopName(stop).line))),
       factList([
         [gettext("Price"), moneyOf(job.fare.total)],
         [gettext("Promised by"), shortTime(job.promiseTime)],
-        [gettext("Code for the recipient"), job.dropoffCode],
+        [gettext("Code for the recipient"), dropoffOf(job).code],
       ]),
       trackingField(job.jobId),
       el(

@@ -16,10 +16,11 @@ import {
   showItems,
   toast,
 } from "/assets/shared/elements.js";
-import { epoch, jobState, placeName, shortTime } from "/assets/shared/formats.js";
+import { epoch, jobState, shortTime } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
+import { dropoffOf, routeOf, stopFailure, stopName } from "/assets/shared/stops.js";
 
 const states = (names) => names.split(" ").map((name) => `JOB_STATE_${name}`);
 const UNASSIGNED = states("SCHEDULED QUEUED OFFERED");
@@ -55,7 +56,7 @@ async function load() {
   }
 }
 
-const contactOf = ({ spec }) => spec.content?.dropoff ?? spec.content?.pickup ?? {};
+const contactOf = (job) => dropoffOf(job).details ?? job.stops[0].details ?? {};
 
 function priceOf(job) {
   if (job.money) return money(job.money.fareMinorUnits, market.currency);
@@ -65,7 +66,7 @@ function priceOf(job) {
 function timeOf(job) {
   const expected = job.courier?.expectedDropoffTime ?? job.arrival?.medianTime;
   if (job.endTime) return shortTime(job.endTime);
-  if (job.state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(job.spec.pickupAfter) });
+  if (job.state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(job.stops[0].after) });
   if (expected && (job.courier || Date.parse(expected) > market.time * 1000))
     return gettext("arrives about {time}", { time: shortTime(expected) });
   return job.promiseTime ? gettext("by {time}", { time: shortTime(job.promiseTime) }) : "";
@@ -77,9 +78,10 @@ function show() {
     .map((job) => ({
       id: job.jobId,
       number: `#${job.number}`,
-      to: placeName(job.spec.dropoff),
-      about: [job.spec.reference, contactOf(job).contactName].filter(Boolean).join(" · "),
+      to: stopName(dropoffOf(job)).address,
+      about: [job.reference, contactOf(job).contactName].filter(Boolean).join(" · "),
       state: job.state,
+      label: jobState(job),
       time: timeOf(job),
       price: priceOf(job),
     }))
@@ -92,7 +94,7 @@ function show() {
       list,
       rows.filter(({ state }) => wanted.includes(state)),
       ({ id }) => id,
-      ({ id, number, to, about, state, time, price }) =>
+      ({ id, number, to, about, label, time, price }) =>
         el(
           "li",
           {},
@@ -102,7 +104,7 @@ function show() {
             el("strong", {}, number),
             el("span", { class: "to cut" }, to),
             el("span", { class: "about quiet cut" }, about),
-            badge(...jobState(state)),
+            badge(...label),
             el("span", { class: "time quiet" }, time),
             el("span", { class: "number" }, price),
           ),
@@ -147,7 +149,7 @@ function openJob(jobId) {
     showItems(body, [job], () => jobId, details);
     showItems(
       actions,
-      [isWaiting && "cancel", isWaiting && job.spec.kind === DELIVERY && !isReady && "ready"].filter(Boolean),
+      [isWaiting && "cancel", isWaiting && job.kind === DELIVERY && !isReady && "ready"].filter(Boolean),
       String,
       (name) => offers[name](),
     );
@@ -156,33 +158,34 @@ function openJob(jobId) {
   openDialog(gettext("Job #{number}", { number: job.number ?? "–" }), [body, link, error, actions].filter(Boolean));
 }
 
-function stepsOf(job) {
-  const { spec } = job;
-  const step = (place, time) =>
-    el("li", { class: time ? "done" : null }, placeName(place), " ", el("span", { class: "quiet" }, shortTime(time)));
+function stopItem(stop) {
+  const failure = stopFailure(stop);
+  const time = el("span", { class: "quiet" }, shortTime(stop.endTime));
   return el(
-    "ol",
-    { class: "steps" },
-    step(spec.pickup, job.pickupTime),
-    ...(spec.stops ?? []).map(({ place }, index) => step(place, job.stops?.[index]?.endTime)),
-    step(spec.dropoff, job.state === "JOB_STATE_COMPLETED" ? job.endTime : ""),
+    "li",
+    { class: stop.state === "STOP_STATE_SERVED" && "done" },
+    stopName(stop).line,
+    " ",
+    time,
+    " ",
+    failure && badge(...failure),
   );
 }
 
 function factsOf(job) {
-  const { spec } = job;
+  const { collectMinorUnits, code } = dropoffOf(job);
   const { contactName, phone, instructions } = contactOf(job);
   return factList([
-    [gettext("Reference"), spec.reference],
+    [gettext("Reference"), job.reference],
     [gettext("Contact"), contactName],
     [gettext("Phone"), phone],
     [gettext("Courier"), job.courier?.displayName],
     [gettext("Price"), priceOf(job)],
     [gettext("Promised by"), shortTime(job.promiseTime)],
     [gettext("Ready at"), shortTime(job.readyTime)],
-    [gettext("Cash to collect"), spec.collectMinorUnits && money(spec.collectMinorUnits, market.currency)],
-    [gettext("Code for the pickup"), job.pickupCode],
-    [gettext("Code for the recipient"), job.dropoffCode],
+    [gettext("Cash to collect"), collectMinorUnits && money(collectMinorUnits, market.currency)],
+    [gettext("Code for the pickup"), job.stops[0].code],
+    [gettext("Code for the recipient"), code],
     [gettext("Notes for the courier"), instructions],
     [gettext("Reason"), job.endReason],
   ]);
@@ -192,8 +195,8 @@ function details(job) {
   return el(
     "div",
     { class: "stack" },
-    el("p", { class: "buttons" }, badge(...jobState(job.state)), timeOf(job)),
-    stepsOf(job),
+    el("p", { class: "buttons" }, badge(...jobState(job)), timeOf(job)),
+    el("ol", { class: "steps" }, ...routeOf(job).map(stopItem)),
     factsOf(job),
     ...(job.proofs ?? []).map(({ sha256 }) => proofImage(job.jobId, sha256)),
   );

@@ -175,8 +175,11 @@ const JOB_STATES = {
   QUOTED: [gettext("quoted"), ""],
 };
 
-/** Return [text, tone] of a JobState, as `badge` takes them. */
-export const jobState = (state) => JOB_STATES[state.replace("JOB_STATE_", "")];
+/** Return [text, tone] of a job's state or outcome, as `badge` takes them. */
+export const jobState = ({ state, outcome }) =>
+  outcome === "JOB_OUTCOME_RETURNED"
+    ? [gettext("goods returned"), "warn"]
+    : JOB_STATES[state.replace("JOB_STATE_", "")];
 
 const VEHICLES = {
   FOOT: gettext("on foot"),

@@ -1,0 +1,82 @@
+// What a courier can do after nobody was there: deliver after all, correct the address, return, or end the job.
+import { act, confirmAction } from "/assets/courier/offers.js";
+import { link, sync } from "/assets/courier/shift.js";
+import { askForProof, callLink, described, finish, jobName, reportStep, WHOLE_JOB } from "/assets/courier/stops.js";
+import { placeField } from "/assets/orders/fields.js";
+import { attempting, badge, button, el, errorLine } from "/assets/shared/elements.js";
+import { gettext } from "/assets/shared/language.js";
+import {
+  cashAt,
+  FOLLOW_UPS,
+  hasOnlyFollowUps,
+  isOpen,
+  latestAttempt,
+  missedStops,
+  returnSentence,
+  stopFailure,
+} from "/assets/shared/stops.js";
+
+/** Let the market change the route. The waiting reports go first. */
+async function reroute({ jobId, stopId }, step, place) {
+  await sync();
+  if (link.isAway) throw new Error(gettext("The server cannot be reached. Check your connection."));
+  await act("ReportProgress", { progress: { jobId, stop: stopId, step: `PROGRESS_STEP_${step}`, place } });
+}
+
+/** Make a second attempt the next stop. Without a network, record the attempt and the delivery together. */
+async function deliver(stop) {
+  const { job, collectMinorUnits } = stop;
+  const due = cashAt(job, latestAttempt(job, stop));
+  // Only the market knows a cash fare once a follow-up has changed it.
+  if (!link.isAway || (job.paysCash && job.followUp)) {
+    await reroute(stop, "TRY_AGAIN");
+    return;
+  }
+  const cash = due ?? (collectMinorUnits && { ...job.pay.total, minorUnits: collectMinorUnits });
+  const attempt = { ...stop, cash, isLast: hasOnlyFollowUps(job) && missedStops(job).length === 1 };
+  askForProof(attempt, async (proof) => {
+    await reportStep([attempt], ["TRY_AGAIN", FOLLOW_UPS.deliver]);
+    await finish(attempt, proof);
+  });
+}
+
+function correct(stop) {
+  const where = placeField(gettext("New address"), true, stop.place.position);
+  const sentence = gettext("Your pay does not rise. If the address is far away, ask an operator to correct it.");
+  confirmAction(FOLLOW_UPS.correct, sentence, () => reroute(stop, "TRY_AGAIN", where.place()), where.control);
+}
+
+function giveBack(stop) {
+  const where = placeField(gettext("Another address (optional)"), false, stop.place.position);
+  const sentence = `${returnSentence(stop.job)} ${gettext("Another address does not raise your pay.")}`;
+  confirmAction(FOLLOW_UPS.giveBack, sentence, () => reroute(stop, "RETURN", where.place()), where.control);
+}
+
+const end = (stop) =>
+  confirmAction(FOLLOW_UPS.end, gettext("The job ends as failed. Call an operator about what you carry."), () =>
+    reportStep([stop], ["FAILED", FOLLOW_UPS.end], "ends job", WHOLE_JOB),
+  );
+
+/** Create the card of a stop at which nobody was there. */
+export function missedCard(missed) {
+  const stop = described(missed);
+  const phone = stop.details?.phone;
+  const problem = errorLine();
+  const attempt = latestAttempt(stop.job, stop);
+  const canDeliverNow = isOpen(attempt) && !attempt.after;
+  const choices = { ...(!canDeliverNow && { deliver }), correct, ...(hasOnlyFollowUps(stop.job) && { giveBack, end }) };
+  return el(
+    "section",
+    { class: "card stack" },
+    el("div", { class: "title" }, el("h2", {}, jobName(stop)), badge(...stopFailure(stop))),
+    el("p", {}, stop.name.line),
+    phone && callLink(phone, gettext("Call")),
+    ...Object.entries(choices).map(([name, choose]) =>
+      button(
+        FOLLOW_UPS[name],
+        attempting(problem, () => choose(stop)),
+      ),
+    ),
+    problem,
+  );
+}

@@ -1,0 +1,107 @@
+// The stops of a job: how all pages find them and name them.
+import { ask } from "/assets/shared/calls.js";
+import { placeName } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+
+export const PICKUP = "STOP_PURPOSE_PICKUP";
+export const DROPOFF = "STOP_PURPOSE_DROPOFF";
+export const BETWEEN = "STOP_PURPOSE_BETWEEN";
+export const SECOND_ATTEMPT = "STOP_PURPOSE_SECOND_ATTEMPT";
+export const RETURN = "STOP_PURPOSE_RETURN";
+export const HANDOVER = "STOP_PURPOSE_HANDOVER";
+const LOOKUP_MS = 4000;
+
+// --- finding stops
+
+export const isOpen = ({ state }) => state === "STOP_STATE_OPEN";
+export const routeOf = ({ stops }) => stops.filter(({ state }) => state !== "STOP_STATE_REMOVED");
+export const stopOf = ({ stops }, id) => stops.find(({ stopId }) => stopId === id);
+export const cashAt = ({ cash }, stop) => cash?.find(({ stopId }) => stopId === stop.stopId)?.amount;
+
+const orderedId = ({ firstAttemptId, stopId }) => firstAttemptId ?? stopId;
+const attemptsAt = (job, stop) => routeOf(job).filter((one) => orderedId(one) === orderedId(stop));
+export const latestAttempt = (job, stop) => attemptsAt(job, stop).at(-1) ?? stop;
+
+/** Return where a job goes: the latest attempt at its drop-off, also if the goods return. */
+export const dropoffOf = (job) =>
+  latestAttempt(job, job.stops.find(({ purpose }) => purpose === DROPOFF) ?? job.stops.at(-1));
+
+/** Return the ETA of a stop, if it is open and has one. */
+export function etaOf({ stops, courier = {} }, stop) {
+  if (stop === stops[0]) return courier.expectedPickupTime;
+  if (stop === stops.at(-1)) return courier.expectedDropoffTime;
+  return courier.expectedStopTimes?.[stops.slice(1).filter(isOpen).indexOf(stop)];
+}
+
+// --- after nobody was there
+
+/** The names of the choices that the courier and the desk have. */
+export const FOLLOW_UPS = {
+  deliver: gettext("Deliver after all"),
+  correct: gettext("Correct the address and deliver"),
+  giveBack: gettext("Return the goods"),
+  end: gettext("End without a return"),
+};
+
+/** Return the stops of a job in progress at which nobody was there, unless a later attempt has ended. */
+export function missedStops(job) {
+  if (job.state !== "JOB_STATE_PICKED_UP") return [];
+  return job.stops.filter((stop) => stop.nobodyThere && attemptsAt(job, stop).findLast((one) => !isOpen(one)) === stop);
+}
+
+/** Whether only second attempts and the return are left of a job. */
+export const hasOnlyFollowUps = ({ stops }) =>
+  stops.filter(isOpen).every(({ purpose }) => [SECOND_ATTEMPT, RETURN].includes(purpose));
+
+/** Say where the goods return to, unless somebody names another address. */
+export function returnSentence(job) {
+  const stop = routeOf(job).find(({ purpose }) => purpose === RETURN) ?? job.stops[0];
+  return gettext("The goods return to {address}, unless you choose another address.", {
+    address: stopName(stop).address,
+  });
+}
+
+// --- names
+
+const TITLES = {
+  [PICKUP]: gettext("Pickup"),
+  [DROPOFF]: gettext("Drop-off"),
+  [SECOND_ATTEMPT]: gettext("Second attempt"),
+  [RETURN]: gettext("Return"),
+  [HANDOVER]: gettext("Handover"),
+};
+const FAILURES = {
+  STOP_STATE_FAILED: [gettext("not served"), "bad"],
+  STOP_STATE_REMOVED: [gettext("removed"), ""],
+  STOP_STATE_CANCELLED: [gettext("not served"), ""],
+};
+
+const lacksAddress = ({ purpose, place }) => purpose === HANDOVER && !place.label;
+
+/** Name a stop: its purpose as a `title`, its `contact`, its `address`, and all three as one `line`. */
+export function stopName(stop) {
+  const title = TITLES[stop.purpose] ?? gettext("Stop {number}", { number: stop.stopId });
+  const contact = stop.details?.contactName;
+  const address = lacksAddress(stop) ? gettext("Meeting point on the map") : placeName(stop.place);
+  return { title, contact, address, line: [title, contact, address].filter(Boolean).join(" · ") };
+}
+
+/** Return [text, tone] of a stop that is neither open nor served, as `badge` takes them. */
+export const stopFailure = ({ state, nobodyThere }) =>
+  nobodyThere ? [gettext("nobody there"), "bad"] : FAILURES[state];
+
+// The responses of ReverseGeocode by position.
+const nearest = new Map();
+
+/** Label each handover that has only a position with the nearest address, if the market finds one. */
+export async function labelHandovers(jobs) {
+  for (const { place } of jobs.flatMap(({ stops }) => stops).filter(lacksAddress)) {
+    const key = JSON.stringify(place.position);
+    if (!nearest.has(key)) {
+      const lookup = ask("JobService/ReverseGeocode", { position: place.position }, AbortSignal.timeout(LOOKUP_MS));
+      nearest.set(key, await lookup.catch(() => ({})));
+    }
+    const { address } = nearest.get(key);
+    if (address) place.label = gettext("Near {address}", { address: address.place.label });
+  }
+}

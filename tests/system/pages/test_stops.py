@@ -1,0 +1,185 @@
+"""The phone and the desk name the stops of a job, and offer the same choices after nobody was there."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+
+import pytest
+from playwright.async_api import Browser, Locator, Page, expect
+
+from geo.travel.models import Profile
+from gig.v1 import job_pb2 as job_pb
+from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_END_SHIFT
+from services.client import AsyncRiderClient, JobSpec, Unavailable, delivery, place
+from services.local.roads import prepare
+from tests.support.addresses import ALDOSA, beside, write_villages
+from tests.support.browser import check_accessible
+from tests.system.pages.desk import Desk, act, confirm, job_row, running_desk
+from tests.system.pages.phone import Phone, phone_with
+
+SHOP, DOOR = beside(ALDOSA, 0, 0), beside(ALDOSA, 0, 8)
+DOOR_LABEL, OTHER_LABEL = "Carrer Major 40", "Carrer Major 7a"
+DELIVERED, RETURNED = job_pb.JOB_OUTCOME_DELIVERED, job_pb.JOB_OUTCOME_RETURNED
+_numbers = itertools.count()
+
+
+@pytest.fixture(scope="module")
+async def desk(tmp_path_factory) -> AsyncIterator[Desk]:
+    folder = tmp_path_factory.mktemp("villages")
+    await asyncio.to_thread(prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR])
+    async with running_desk("--roads", str(folder / "map"), "--clock-speed", "1") as desk:
+        while True:
+            with suppress(Unavailable):  # after some seconds, if the index is still loading
+                await desk.olu.search_addresses(OTHER_LABEL)
+                break
+        yield desk
+
+
+@asynccontextmanager
+async def online(desk: Desk, browser: Browser, courier_id: str) -> AsyncIterator[Phone]:
+    async with phone_with(browser, (await desk.olu.invite(courier_id, ["courier"])).link, SHOP) as phone:
+        await phone.go_online("Car")
+        yield phone
+        await desk.olu.intervene(INTERVENTION_KIND_END_SHIFT, "the test ends", courier_ids=[courier_id])
+
+
+@dataclass
+class Trip:
+    """A delivery that its courier has picked up. The recipient pays cash and signs."""
+
+    desk: Desk
+    phone: Phone
+    job: job_pb.Job
+
+    async def miss(self) -> None:
+        await self.phone.arrive()
+        await self.phone.find_nobody()
+
+    async def result(self) -> job_pb.Job:
+        await self.phone.all_sent()
+        return await self.desk.olu.job(self.job)
+
+
+@pytest.fixture
+async def trip(desk: Desk, browser: Browser) -> AsyncIterator[Trip]:
+    spec = delivery(place(*SHOP, "Bakery"), place(*DOOR, DOOR_LABEL))
+    content = {"dropoff": {"contact_name": "Marta Vila", "phone": "+376 800 100"}}
+    spec.MergeFrom(JobSpec(content=content, collect_minor_units=1250, proof="PROOF_KIND_SIGNATURE"))
+    async with (
+        AsyncRiderClient(desk.process.target, "shop", desk.process.wallet.token("client", "shop")) as shop,
+        online(desk, browser, f"courier-{next(_numbers)}") as phone,
+    ):
+        job = await shop.place(spec)
+        await phone.accept()
+        await phone.do_next_stop()
+        await phone.all_sent()
+        yield Trip(desk, phone, job)
+
+
+async def choose_address(form: Locator, address: str) -> None:
+    await form.locator("input[role=combobox]").fill(address)
+    await form.locator("li[role=option]").filter(has_text=address).first.click()
+
+
+async def choose_on_phone(page: Page, choice: str, address: str) -> None:
+    await check_accessible(page)
+    await page.get_by_role("button", name=choice).tap()
+    if choice == "Deliver after all":  # it asks nothing
+        return
+    dialog = page.get_by_role("dialog")
+    if address:
+        await choose_address(dialog, address)
+    await check_accessible(page, "dialog")
+    await dialog.get_by_role("button", name=choice).tap()
+    await expect(dialog).to_be_hidden()
+
+
+async def choose_at_desk(page: Page, choice: str, address: str) -> None:
+    form = await act(page, choice)
+    if address:
+        await choose_address(form, address)
+    await confirm(form)
+
+
+@pytest.mark.parametrize("by", ["phone", "desk"])
+@pytest.mark.parametrize(
+    ("choice", "address", "outcome"),
+    [
+        ("Deliver after all", "", DELIVERED),
+        ("Correct the address and deliver", OTHER_LABEL, DELIVERED),
+        ("Return the goods", OTHER_LABEL, RETURNED),
+        ("End without a return", "", job_pb.JOB_OUTCOME_FAILED),
+    ],
+)
+async def test_each_choice_after_nobody_was_there_ends_the_job(
+    desk, screen, trip, by, choice, address, outcome
+) -> None:
+    phone, stops, row = trip.phone, screen.locator("#stops > li"), job_row(screen, trip.job, "done")
+    await trip.miss()
+    await expect(phone.stop).to_contain_text("ReturnBakery")
+    await desk.open(screen, f"?job={trip.job.job_id}")
+    await expect(stops).to_contain_text(["Pickup", "Drop-off nobody there", "Return"])
+    await (choose_on_phone(phone.page, choice, address) if by == "phone" else choose_at_desk(screen, choice, address))
+    if outcome == DELIVERED:
+        for text in ("Second attempt", address or DOOR_LABEL, "Marta Vila", "Collect $12.50", "a signature"):
+            await expect(phone.stop).to_contain_text(text)
+        await expect(stops).to_contain_text(["Drop-off nobody there", "Return removed", "Second attempt"])
+        await check_accessible(screen, "#subject")
+        await phone.do_next_stop()
+        await expect(row).to_contain_text(f"#{trip.job.number}{address or DOOR_LABEL}")
+    elif outcome == RETURNED:
+        await expect(phone.stop).to_contain_text(f"Return{address}")
+        await phone.do_next_stop()
+        await expect(row).to_contain_text(re.compile(f"#{trip.job.number}{DOOR_LABEL}.*goods returned"))
+    else:
+        await expect(row).to_contain_text(re.compile(f"#{trip.job.number}{DOOR_LABEL}.*failed"))
+        await expect(stops.last).to_contain_text("Return not served")
+    await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
+    assert (await trip.result()).outcome == outcome
+
+
+@pytest.mark.parametrize("knows_return", [False, True])
+async def test_a_courier_delivers_after_all_without_a_network(trip, knows_return) -> None:
+    phone, dialog = trip.phone, trip.phone.page.get_by_role("dialog")
+    if knows_return:
+        await trip.miss()
+        await expect(phone.stop).to_contain_text("Return")
+    await phone.lose_network()
+    if not knows_return:
+        await trip.miss()
+    await phone.page.reload()
+    await expect(phone.unsent).to_contain_text("No connection")
+    await choose_on_phone(phone.page, "Deliver after all", "")
+    await dialog.get_by_label("Name of the person who signs").fill("Marta Vila")
+    await phone.tap(dialog.get_by_role("button", name="I have $12.50"))
+    await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
+    await phone.regain_network()
+    done = await trip.result()
+    assert (done.outcome, done.fare.total) == (DELIVERED, trip.job.fare.total)
+    assert [proof.stop for proof in done.proofs] == [done.stops[-1].stop_id]
+    await expect(phone.alerts).not_to_contain_text("refused")
+
+
+async def test_a_handover_is_named_by_the_nearest_address_or_in_words(desk, screen, trip, browser) -> None:
+    async with online(desk, browser, "next") as phone:
+        await desk.open(screen, f"?job={trip.job.job_id}")
+        await expect(job_row(screen, trip.job)).to_be_visible()
+        form = await act(screen, "Hand over to another courier")
+        await form.get_by_label("Courier", exact=True).select_option("next")
+        await choose_address(form, "{}, {}".format(*beside(ALDOSA, 0.2, 3)))
+        await confirm(form)
+        for shown in (phone.stop, screen.locator("#stops")):
+            await expect(shown).to_contain_text(re.compile(f"Handover.*Near {OTHER_LABEL}"))
+        await check_accessible(phone.page)
+        await phone.page.context.route("**/ReverseGeocode", lambda route: route.abort())
+        await phone.page.reload()
+        await expect(phone.stop).to_contain_text("HandoverMeeting point on the map")
+        await phone.do_next_stop()
+        await phone.do_next_stop()
+        await phone.all_sent()
+    assert (await trip.result()).outcome == DELIVERED
