@@ -13,6 +13,7 @@ from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain import sentences
 from dispatcher.explain.index import DecisionKey, decisions_of
 from dispatcher.languages import ENGLISH, Language
+from dispatcher.languages.quantities import estimated_trip
 from dispatcher.languages.reasons import sentence_of, write_sentence, write_sentences
 from dispatcher.market.shared.plausibility import consequence_sentence, flag_sentence
 from dispatcher.money.tariffs import saturated
@@ -99,7 +100,7 @@ def _explain_price(
     decision.fare.CopyFrom(job.fare)
     fare = sentences.price(sentences.FARE, job.fare, job.policy_version, language)
     tariff = sentences.own_tariff(job.tariff_version, language)
-    decision.sentence = sentences.joined(fare, tariff, sentences.estimated_trip(job.trip_source, language))
+    decision.sentence = sentences.joined(fare, tariff, estimated_trip(job.trip_source, language))
 
 
 def _explain_offer(

@@ -194,17 +194,6 @@ def own_tariff(version: int, language: Language) -> str:
     )
 
 
-_ESTIMATES = {
-    job_pb.TRIP_SOURCE_TABLE: N_("The trip was estimated from a table of travel times, not measured by the router."),
-    job_pb.TRIP_SOURCE_STRAIGHT_LINE: N_("The trip was estimated from the straight line, not measured by the router."),
-}
-
-
-def estimated_trip(source: job_pb.TripSource, language: Language = ENGLISH) -> str:
-    """Say that a price on roads rests on an estimate. Return an empty string for other prices."""
-    return language.gettext(_ESTIMATES[source]) if source in _ESTIMATES else ""
-
-
 def _line(line: types_pb.PriceLine, currency: str, language: Language) -> str:
     text = f"{quantities.amount(line.minor_units, currency, language)} {language.gettext(line_name(line.kind))}"
     return text if line.kind == types_pb.PRICE_LINE_KIND_BASE else f"{text} ({sentence_of(line, language)})"

@@ -5,19 +5,15 @@ A quantity keeps exactly the digits that it has in English.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from decimal import Decimal
 from functools import lru_cache
 
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, moment_text
-from dispatcher.languages import ENGLISH, Language
-from gig.v1 import courier_service_pb2 as courier_pb
+from dispatcher.languages import ENGLISH, N_, Language
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
-from matching.filters.registry import FILTERS
 
 # A format that drops only the trailing zeros of a number with up to three decimal places.
 ALL_DIGITS = ".15g"
@@ -93,19 +89,12 @@ def level_name(level: int) -> str:
     return f"{name} standing" if level == policy_pb.STANDING_LEVEL_GOOD else name
 
 
-# The enums whose values stand in sentences.
-_ENUMS = (
-    *(job_pb.Fault, job_pb.ExpenseKind, job_pb.ProofKind, types_pb.JobKind, types_pb.VehicleType),
-    *(courier_pb.NudgeOutcome, transparency_pb.ReviewKind, transparency_pb.ReviewOutcome),
-)
-_ROLES = ("client", "courier", "vendor", "reviewer", "operator", "researcher", "representative")
+_ESTIMATES = {
+    job_pb.TRIP_SOURCE_TABLE: N_("The trip was estimated from a table of travel times, not measured by the router."),
+    job_pb.TRIP_SOURCE_STRAIGHT_LINE: N_("The trip was estimated from the straight line, not measured by the router."),
+}
 
 
-def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str | None, object, list[str]]]:
-    """Yield the values of enums, the filters and the roles, for ``make messages``, as an extractor of Babel does."""
-    words = [line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
-    words += [level_name(level) for level in policy_pb.StandingLevel.values() if level]
-    words += [choice_text(enum, value) for enum in _ENUMS for value in enum.values() if value]
-    words += [kind.why_job_waits for kind in FILTERS.values()]
-    yield from ((0, None, word, []) for word in words)
-    yield from ((0, "pgettext", ("role", role), []) for role in _ROLES)
+def estimated_trip(source: job_pb.TripSource, language: Language = ENGLISH) -> str:
+    """Say that a price on roads rests on an estimate. Return an empty string for other prices."""
+    return language.gettext(_ESTIMATES[source]) if source in _ESTIMATES else ""

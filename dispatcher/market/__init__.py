@@ -5,8 +5,20 @@ the features follow; ``shared``, ``travel``, ``state`` and ``job_model`` serve a
 changes the state by events, and the other modules decide.
 """
 
-from dispatcher.market.engine.market import Market
-from dispatcher.market.rounds.problem import Round
-from dispatcher.market.state.positions import PositionDelta
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 __all__ = ["Market", "PositionDelta", "Round"]
+
+if TYPE_CHECKING:
+    from dispatcher.market.engine.market import Market
+    from dispatcher.market.rounds.problem import Round
+    from dispatcher.market.state.positions import PositionDelta
+else:
+
+    def __getattr__(name: str) -> type:
+        """Import the engine on first use, so that a program can use ``job_model`` without the solvers."""
+        modules = {"Market": "engine.market", "PositionDelta": "state.positions", "Round": "rounds.problem"}
+        if name not in modules:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.{modules[name]}"), name)

@@ -11,7 +11,6 @@ from google.protobuf.message import Message
 from dispatcher.core.messages import copied
 from dispatcher.core.time_zones import logged_zone, time_zone
 from dispatcher.core.times import SECOND, span
-from geo.positions.presence import Reach
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -38,13 +37,6 @@ def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:
 
 # How long before its report a step can have happened.
 LATE_REPORT_US = 2 * 3600 * SECOND
-# The highest speed, and the largest error of a position, when positions are compared with reported times.
-FASTEST_MPS, POSITION_ERROR_M = 40.0, 300
-
-
-def reach_of(policy: policy_pb.Policy) -> Reach:
-    """Return how far a courier can get in a time."""
-    return Reach(FASTEST_MPS, POSITION_ERROR_M, policy.travel.HasField("planar"))
 
 
 # --- Late cancellations

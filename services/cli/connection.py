@@ -15,7 +15,6 @@ import typer
 from services.calls.caller import ALL_MARKETS
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
-from services.cli.server.token import issuer_of
 from services.client import CallError, InvalidRequest, NotAuthenticated, OperatorClient, Retries, Server, Unavailable
 from services.runtime.settings import Settings
 
@@ -107,9 +106,7 @@ class RunningServer:
             fail("--operator is required: give your id, or set --token", USAGE)
         # A token says who calls.
         person_id = self.operator or ("" if self.token else getpass.getuser())
-        token = self.token or partial(
-            issuer_of(None, self.settings).token, role or "operator", person_id, CALL_LIMIT_S, [ALL_MARKETS]
-        )
+        token = self.token or self._signer(role or "operator", person_id)
         # Do not retry, so that the command fails at once if no server responds.
         retries = Retries(limit_s=CALL_LIMIT_S, codes=frozenset())
         target = self.target or self.settings.target
@@ -126,6 +123,12 @@ class RunningServer:
         except CallError as error:
             text = in_command_terms(error.message) if names_options else error.message
             fail(text, USAGE if isinstance(error, InvalidRequest) else FAILED)
+
+    def _signer(self, role: str, person_id: str) -> Callable[[], str]:
+        """Return a function that signs a token with the development key. Only this needs the libraries for keys."""
+        from services.cli.server.token import issuer_of
+
+        return partial(issuer_of(None, self.settings).token, role, person_id, CALL_LIMIT_S, [ALL_MARKETS])
 
     def _origin_of_token(self) -> str:
         """Return where the refused token came from, and how to use another one."""

@@ -10,7 +10,7 @@ from dispatcher.explain import sentences
 from dispatcher.explain.narrator import Narrator, capitalised
 from dispatcher.explain.sentences import joined
 from dispatcher.languages import N_, quantities
-from dispatcher.languages.quantities import line_name
+from dispatcher.languages.quantities import estimated_trip, line_name
 from dispatcher.languages.reasons import sentence_of
 from dispatcher.market.job_model.loads import last_handover
 from dispatcher.market.job_model.stops import number_of, places_of
@@ -68,7 +68,7 @@ def quoted(body: pb.JobQuoted, words: Narrator) -> str:
     job, message = body.job, N_("{client} asked for the price of {trip}: {fare}.")
     return joined(
         words.gettext(message, client=job.client_id, trip=_trip(job, words), fare=job.fare.total),
-        sentences.estimated_trip(job.trip_source, words.language),
+        estimated_trip(job.trip_source, words.language),
         _arrival(job, words),
     )
 
@@ -105,7 +105,7 @@ def placed(body: pb.JobPlaced, words: Narrator) -> str:
         is_deadline = job.HasField("arrival")
         message = N_("The client's deadline is {time}.") if is_deadline else N_("The promised arrival is {time}.")
         texts.append(words.gettext(message, time=job.promise_time))
-    return joined(*texts, sentences.estimated_trip(job.trip_source, words.language), _arrival(job, words))
+    return joined(*texts, estimated_trip(job.trip_source, words.language), _arrival(job, words))
 
 
 def queued(body: pb.JobQueued, words: Narrator) -> str:
@@ -151,7 +151,7 @@ def stop_changed(body: pb.StopChanged, words: Narrator) -> str:
         message = N_("{trip}: {distance} for {fare}.")
         return joined(
             words.gettext(message, trip=trip, distance=words.distance(distance), fare=job.fare.total),
-            sentences.estimated_trip(job.trip_source, words.language),
+            estimated_trip(job.trip_source, words.language),
         ) + sentences.pickup(job.change, words.language)
     number = number_of(body.stop, body.number)
     label = places_of(job.spec)[number].label

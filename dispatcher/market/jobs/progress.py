@@ -28,7 +28,7 @@ from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
 from dispatcher.market.jobs.plan_repair import keep_plan_valid
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
-from dispatcher.market.payments.evidence import trail_of
+from dispatcher.market.payments.evidence import reach_of, trail_of
 from dispatcher.market.shared.job_checks import check_stop_number, held_job
 from dispatcher.market.shared.plausibility import facts, flag_progress
 from dispatcher.market.state.drafts import Drafts
@@ -38,7 +38,7 @@ from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import Waiting, add_waiting, waiting
 from dispatcher.money.tariffs import tariff_for
-from dispatcher.policy.defaults import LATE_REPORT_US, reach_of
+from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.positions.presence import Sightings, first_possible_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

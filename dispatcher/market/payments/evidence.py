@@ -19,12 +19,12 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import model_mps, pace
-from dispatcher.policy.defaults import reach_of
-from geo.positions.presence import Sightings, without_outliers
+from geo.positions.presence import Reach, Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 
 # Less progress than this, in metres, can be the jitter of a phone that lies still.
@@ -43,6 +43,8 @@ TRAIL_GAP_US = 150 * SECOND
 SLOW_FACTOR, SLOW_US = 2, 3600 * SECOND
 # A courier may leave out this much of the time that the client has ordered at the stops.
 SHORT_US = 900 * SECOND
+# The highest speed, and the largest error of a position, when positions are compared with reported times.
+FASTEST_MPS, POSITION_ERROR_M = 40.0, 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +53,11 @@ class Finding:
 
     share: float
     facts: tuple[pb.ImplausibleFact, ...] = ()
+
+
+def reach_of(policy: policy_pb.Policy) -> Reach:
+    """Return how far a courier can get in a time."""
+    return Reach(FASTEST_MPS, POSITION_ERROR_M, policy.travel.HasField("planar"))
 
 
 def trail_of(state: MarketState, courier_id: str, since_us: int = 0) -> Sightings:

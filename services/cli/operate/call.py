@@ -22,7 +22,7 @@ from services.calls.methods import METHOD_TABLE, Method
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate.finding import as_data
-from services.cli.server.token import RoleName
+from services.cli.options import RoleName
 
 Name = Annotated[
     str, typer.Argument(metavar="SERVICE/METHOD", help="Such as JobService/GetJob.", show_default="list the methods")

@@ -14,7 +14,7 @@ from rich.table import Column, Table
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.times import micros, set_time, span, timestamp
-from dispatcher.explain.sentences import estimated_trip
+from dispatcher.languages.quantities import estimated_trip
 from dispatcher.market.job_model.loads import MOST_NUMBER
 from dispatcher.market.job_model.stops import is_estimated, is_expected, ready_us, stops_of
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -25,8 +25,7 @@ from services.runtime.settings import LIFETIME, PATTERNS, Settings, seconds_of
 
 keys_app = typer.Typer(help="Create keys that sign tokens, and publish their public parts.", no_args_is_help=True)
 
-RoleName = Literal["client", "courier", "vendor", "reviewer", "operator", "researcher", "representative"]
-Role = Annotated[RoleName, typer.Argument(help="Role of the person.")]
+Role = Annotated[options.RoleName, typer.Argument(help="Role of the person.")]
 PersonId = Annotated[str, typer.Argument(metavar="ID", help="Id of the person, as in client_id or courier_id.")]
 Lifetime = Annotated[str, typer.Option(help="Time until the token expires, for example 30m, 12h or 7d.")]
 Key = Annotated[

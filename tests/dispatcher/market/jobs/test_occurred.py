@@ -18,10 +18,11 @@ from dispatcher.languages.reasons import sentence_of
 from dispatcher.log.projections import Rows
 from dispatcher.market import Market, queries
 from dispatcher.market.couriers.snapshot import restore_clock
+from dispatcher.market.payments.evidence import reach_of
 from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
-from dispatcher.policy.defaults import LATE_REPORT_US, reach_of
+from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.positions.presence import Sightings, first_possible_us
 from geo.travel.models import great_circle_m
 from gig.v1 import courier_service_pb2 as courier_pb

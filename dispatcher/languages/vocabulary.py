@@ -1,0 +1,31 @@
+"""The words that sentences take from enums and tables, which translators need too."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from dispatcher.core.formatting import choice_text
+from dispatcher.languages.quantities import level_name, line_name
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.filters.registry import FILTERS
+
+# The enums whose values stand in sentences.
+_ENUMS = (
+    *(job_pb.Fault, job_pb.ExpenseKind, job_pb.ProofKind, types_pb.JobKind, types_pb.VehicleType),
+    *(courier_pb.NudgeOutcome, transparency_pb.ReviewKind, transparency_pb.ReviewOutcome),
+)
+_ROLES = ("client", "courier", "vendor", "reviewer", "operator", "researcher", "representative")
+
+
+def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str | None, object, list[str]]]:
+    """Yield the values of enums, the filters and the roles, for ``make messages``, as an extractor of Babel does."""
+    words = [line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
+    words += [level_name(level) for level in policy_pb.StandingLevel.values() if level]
+    words += [choice_text(enum, value) for enum in _ENUMS for value in enum.values() if value]
+    words += [kind.why_job_waits for kind in FILTERS.values()]
+    yield from ((0, None, word, []) for word in words)
+    yield from ((0, "pgettext", ("role", role), []) for role in _ROLES)
