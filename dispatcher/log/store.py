@@ -42,8 +42,8 @@ OLDEST_SCHEMA = 16
 READ_BATCH = 1_000
 # Larger than every sequence.
 FROM_THE_END = 2**63 - 1
-# Keep the latest RECENT_SNAPSHOTS snapshots, and up to EARLIER_SNAPSHOTS older ones at about equal distances. Each has
-# a few megabytes for a large market.
+# Keep the latest RECENT_SNAPSHOTS snapshots, up to EARLIER_SNAPSHOTS older ones at about equal distances, and one
+# before each month. Each has a few megabytes for a large market.
 RECENT_SNAPSHOTS, EARLIER_SNAPSHOTS = 40, 40
 # Epoch of a market that is being restored: so low that attempts to serve it cannot raise it above zero.
 RESTORING = -(2**40)
@@ -130,6 +130,11 @@ class LogReader:
     async def read_batch(self, after: int, count: int = READ_BATCH) -> list[events_pb.Event]:
         """Return the next events after a sequence: ``count``, or fewer at the end of the log."""
         rows = await self.database.fetch(query("read"), self.market_id, after, count)
+        return [self.event_of(self.market_id, row["sequence"], row["body"]) for row in rows]
+
+    async def read_among(self, sequences: Sequence[int]) -> list[events_pb.Event]:
+        """Return the events with these sequences, in order."""
+        rows = await self.database.fetch(query("events_among"), self.market_id, sequences)
         return [self.event_of(self.market_id, row["sequence"], row["body"]) for row in rows]
 
     @staticmethod

@@ -22,6 +22,8 @@ from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
 from services.runtime.settings import Settings
 
 CONNECT_LIMIT_S = 10.0
+# Chooses the events of a stored log.
+Read = Callable[[LogReader], AsyncIterator[events_pb.Event]]
 
 
 @asynccontextmanager
@@ -103,8 +105,10 @@ def name_of(source: Path | None, settings: Settings) -> str:
     return f"Market {settings.only_market!r}" if source is None else str(source)
 
 
-async def events_of(source: Path | None, settings: Settings, text: str) -> AsyncIterator[events_pb.Event]:
-    """Yield every event of a file, or of the market's log, in order. Shows a progress bar with this text."""
+async def events_of(
+    source: Path | None, settings: Settings, text: str, read: Read = LogReader.read
+) -> AsyncIterator[events_pb.Event]:
+    """Yield every event of a file, or those that ``read`` finds on the market's log. Shows progress with this text."""
     if source is not None:
         with progress(text) as report:
             for count, event in enumerate(read_log(source), 1):
@@ -112,19 +116,21 @@ async def events_of(source: Path | None, settings: Settings, text: str) -> Async
                 report(count)
         return
     async with log_as_of_now(settings) as log:
-        count = 0
         with progress(text, await length_of(log)) as report:
-            async for event in log.read():
+            async for event in read(log):
                 yield event
-                count += 1
-                report(count)
+                report(event.sequence)
 
 
 async def apply_log(
-    apply: Callable[[events_pb.Event], None], source: Path | None, settings: Settings, text: str
+    apply: Callable[[events_pb.Event], None],
+    source: Path | None,
+    settings: Settings,
+    text: str,
+    read: Read = LogReader.read,
 ) -> None:
     """Call ``apply`` with each event of ``events_of``. If it fails, raise DamagedLog, which names the event."""
-    async for event in events_of(source, settings, text):
+    async for event in events_of(source, settings, text, read):
         try:
             apply(event)
         except Exception as error:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from zoneinfo import ZoneInfo
@@ -187,6 +187,26 @@ class Collector:
         self._events: tuple[int, int] | None = None
         self.last_event = 0
 
+    def resume(self, measures: Measures, milestones: Iterable[events_pb.Event]) -> None:
+        """Begin with the measures of a day before the period and their milestones, in place of all earlier events."""
+        for event in milestones:
+            if event.HasField("courier_online"):
+                person = Person(_day_of(event_micros(event.time), self._records.policy.zone))
+                record = CourierRecord(event.courier_online.courier_number)
+                self._followed.setdefault(event.courier_online.courier_id, _Followed(person, record))
+            else:
+                self.apply(event)
+        self._measures, self._records = measures, measures.records
+        for courier_id in self._records.couriers:
+            self._follow(courier_id)
+        self.last_event, self._log_end_us = measures.sequence, self._records.now_us
+        self._begin_day(self._log_end_us)
+
+    @property
+    def has_period(self) -> bool:
+        """Whether the period is complete. Of the later events, only the milestones and the last one matter."""
+        return self._is_over and bool(self._stretches)
+
     def apply(self, event: events_pb.Event) -> None:
         """Apply the next event. Events after the request's last one have no effect."""
         if self.request.last_event is not None and event.sequence > self.request.last_event:
@@ -202,7 +222,7 @@ class Collector:
             self._set_status(event.profile_set.profile)
         if event.HasField("policy_set"):
             self._names = copied(event.policy_set.policy.notice)
-        if self._is_over and self._stretches:
+        if self.has_period:
             return
         if self._in_period:
             self._events = (self._events[0] if self._events else event.sequence), event.sequence

@@ -26,6 +26,7 @@ def courier_online(body: events_pb.CourierOnline, records: Records) -> None:
     courier = records.couriers.get(courier_id)
     if courier is None:
         courier = records.couriers[courier_id] = CourierRecord(number)
+        milestone(body, records)
     courier.vehicle, courier.phase = body.profile.vehicle_type, WAITING
     courier.counted_us = courier.idle_since_us = courier.shift_start_us = now_us
     courier.last_seen_us = courier.moved_us = now_us
@@ -95,6 +96,12 @@ def policy_set(body: events_pb.PolicySet, records: Records) -> None:
     records.policy = policy_parameters(body.policy)
     records.distances.planar = records.policy.planar
     follow_time_zone(records)
+    milestone(body, records)
+
+
+def milestone(_body: object, records: Records) -> None:
+    """Record where the present event is on the log, so that a report finds it without a search."""
+    records.milestones.append(records.sequence)
 
 
 def zones_set(body: events_pb.ZonesSet, records: Records) -> None:
@@ -119,6 +126,9 @@ def review_decided(body: events_pb.ReviewDecided, records: Records) -> None:
 
 
 RECORDING: dict[str, Callable[[Any, Records], None]] = {
+    "market_opened": milestone,
+    "policy_announced": milestone,
+    "profile_set": milestone,
     "policy_set": policy_set,
     "zones_set": zones_set,
     "job_quoted": jobs.job_quoted,

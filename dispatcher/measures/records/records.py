@@ -69,6 +69,8 @@ class Records:
     ``open_reviews``: the opening time, by review. ``last_review``: the latest decided review and its opening time.
     ``reminders``: by kind, in order of time. ``next_due_us``: the end of the hour, the end of the week or the time of a
     reminder, whichever is first. ``ended``: jobs that the present event ends. They are deleted after the event.
+    ``milestones``: the sequences of the events that a report needs even if they lie outside its period: the opening of
+    the market, policies, profiles, and the shift that began each courier's record.
     """
 
     sequence: int = 0
@@ -92,6 +94,7 @@ class Records:
     open_reviews: dict[str, int] = field(default_factory=dict)
     last_review: tuple[str, int] = ("", 0)
     reminders: dict[str, deque[Reminder]] = field(default_factory=dict)
+    milestones: list[int] = field(default_factory=list)
 
     def jobs_by_state(self) -> Counter[str]:
         """Return the number of live jobs by state, and of ended jobs since the log began."""

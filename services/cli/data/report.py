@@ -6,11 +6,13 @@ import asyncio
 import json
 import sys
 from datetime import date
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from dispatcher.log.store import LogReader
 from dispatcher.log.verification import MAX_LISTED
 from services.cli import options
 from services.cli.data.documents import Language, language_code, write_files
@@ -20,6 +22,7 @@ from services.documents.parts import Blank
 from services.reports import files
 from services.reports.evidence import Collector
 from services.reports.pages.document import document_of
+from services.reports.reading import events_for
 from services.reports.report import Report, report_of
 from services.reports.request import Kind, Request, Status
 from services.runtime.settings import Settings
@@ -119,7 +122,9 @@ def _day(option: str, text: str | None) -> date | None:
 
 async def _report(request: Request, source: Path | None, settings: Settings) -> Report:
     collector = Collector(request)
-    await apply_log(collector.apply, source, settings, "reading the log")
+    # Only a file's stamp names a last event. Its check rests on the events alone, and trusts no snapshot.
+    read = LogReader.read if request.last_event else partial(events_for, collector)
+    await apply_log(collector.apply, source, settings, "reading the log", read)
     return report_of(collector)
 
 

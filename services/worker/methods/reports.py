@@ -68,13 +68,14 @@ def draft_in_process(dsn: str, market_id: str, request: Request, form: str, lang
     # The server itself does not load the libraries that write documents.
     from services.reports import files
     from services.reports.evidence import Collector
+    from services.reports.reading import events_for
     from services.reports.report import report_of
 
     collector = Collector(request)
 
     async def collect() -> None:
         async with await open_pool(dsn, size=1) as pool, LogStore(pool, market_id).as_of_now() as log:
-            async for event in log.read():
+            async for event in events_for(collector, log):
                 collector.apply(event)
 
     asyncio.run(collect())

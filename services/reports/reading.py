@@ -1,0 +1,48 @@
+"""Read only the part of a stored log that a report needs: its period, and the milestones before and after it."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from datetime import UTC
+
+from dispatcher.core.time_zones import day_start_us
+from dispatcher.core.times import DAY_US, LATEST_US
+from dispatcher.log.sql import query
+from dispatcher.log.store import LogReader
+from dispatcher.measures import Measures
+from gig.v1 import events_pb2 as events_pb
+from services.reports.evidence import Collector
+
+
+async def events_for(collector: Collector, log: LogReader) -> AsyncIterator[events_pb.Event]:
+    """Resume a new collector from a snapshot, and yield the events that it still needs. Apply each before the next.
+
+    The evidence is the same as from the whole log. The collector's request must have no last event.
+    """
+    if since := collector.request.since:
+        # A day earlier, the period has not begun in any time zone.
+        earlier = await _measures_before(log, day_start_us(since, UTC) - DAY_US)
+        collector.resume(earlier, await log.read_among(earlier.records.milestones))
+    async for event in log.read(collector.last_event):
+        yield event
+        if collector.has_period:
+            break
+    latest = (await _measures_before(log, LATEST_US)).records
+    for event in await log.read_among(
+        [one for one in (*latest.milestones, latest.sequence) if one > collector.last_event]
+    ):
+        yield event
+    async for event in log.read(collector.last_event):
+        yield event
+
+
+async def _measures_before(log: LogReader, time_us: int) -> Measures:
+    """Return the measures of the last snapshot before a time, or those of an empty log if they cannot be used."""
+    packed = await log.database.fetchval(query("measures_before"), log.market_id, time_us)
+    with suppress(zlib.error, ValueError):
+        measures = Measures.from_json(zlib.decompress(packed or b"").decode())
+        if measures.records.now_us < time_us:  # an idle server counts time beyond its last event
+            return measures
+    return Measures()
