@@ -77,6 +77,37 @@ def test_a_light_command_imports_none_of_the_heavy_libraries(command: str, tmp_p
         }
 
 
+# A call of each command that only calls a server, and the heavy libraries that it needs besides gRPC.
+CALLS = {
+    "job list": (),
+    "courier list": (),
+    "month show": (),
+    "invite courier bo": (),
+    "policy show": ("protovalidate",),
+    "call OversightService/GetPolicy": ("protovalidate",),
+}
+OF_THE_SERVER = (
+    *("dispatcher.market.engine", "dispatcher.market.state", "dispatcher.measures", "dispatcher.log", "matching"),
+    *("services.worker", "services.edge", "jwt", "cryptography"),
+)
+
+
+def test_every_command_that_calls_a_server_has_its_imports_checked() -> None:
+    operating = {name for name, (place, _) in COMMANDS.items() if place.startswith("services.cli.operate.")}
+    assert {call.split()[0] for call in CALLS} == operating - {"zones"}  # which checks geometries itself
+
+
+@pytest.mark.parametrize(
+    ("more", "text"), [("--help", "Usage:"), ("--target 127.0.0.1:1 --token any", "no server responds")]
+)
+@pytest.mark.parametrize("call", CALLS)
+def test_a_command_that_calls_a_server_does_not_import_the_market(call: str, more: str, text: str) -> None:
+    ended = python(IMPORTED, *call.split(), *more.split())
+    assert text in plain(ended.stdout + ended.stderr)
+    imported = set(json.loads(ended.stderr.splitlines()[-1]))
+    assert imported & {*HEAVY, *OF_THE_SERVER} <= {"grpc", *CALLS[call]}
+
+
 def test_a_server_does_not_import_the_libraries_that_write_documents() -> None:
     ended = python("import sys, services.server, services.cluster.worker; print(*sys.modules)")
     assert ended.returncode == 0, ended.stderr
