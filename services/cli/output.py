@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 import shutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -20,11 +20,13 @@ def called_as() -> str:
     return shlex.quote(str(program)) if program.name == "gig" and shutil.which("gig") != str(program) else "gig"
 
 
-def print_table(table: Table) -> None:
-    """Print a table and wrap long values. Rich's default cuts them off at the width of the terminal.
+def print_table(table: Table, rows: Iterable[Iterable[object]] = ()) -> None:
+    """Print a table after adding ``rows``, and wrap long values, which Rich would cut off.
 
     Text is printed as it is, without Rich's markup: it can come from clients and couriers.
     """
+    for row in rows:
+        table.add_row(*map(str, row))
     for column in table.columns:
         column.overflow = "fold"
     Console(markup=False, emoji=False).print(table)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+from collections.abc import Mapping
 from pathlib import Path
 
 import typer
-from rich.table import Table
+from rich.table import Column, Table
 
 from dispatcher.core import money
 from dispatcher.core.formatting import plural
@@ -63,22 +64,20 @@ def _owed(ledger: LedgerCheck) -> tuple[int, int]:
 
 
 def _show(ledger: LedgerCheck) -> None:
-    table = Table("account", "sum")
-    table.columns[1].justify = "right"
-    for account, amount in sorted(ledger.accounts.items()):
-        table.add_row(account, money.text(amount, ledger.currency))
-    table.add_section()
-    table.add_row("total", money.text(sum(ledger.accounts.values()), ledger.currency))
-    lines = Table("pay line", "sum")
-    lines.columns[1].justify = "right"
-    for line, amount in sorted(ledger.lines.items()):
-        lines.add_row(line, money.text(amount, ledger.currency))
-    if ledger.refunded:
-        table.add_row("refunds to clients", money.text(ledger.refunded, ledger.currency))
-    if held := ledger.held.total():
-        table.add_row("held or refused by a review", money.text(held, ledger.currency))
-    for name, amount in zip(("open: owed to people", "open: owed by people"), _owed(ledger), strict=True):
-        if amount:
-            table.add_row(name, money.text(amount, ledger.currency))
-    print_table(table)
-    print_table(lines)
+    accounts = _table("account", ledger.accounts, ledger.currency)
+    accounts.add_section()
+    accounts.add_row("total", money.text(sum(ledger.accounts.values()), ledger.currency))
+    others = (
+        ("refunds to clients", ledger.refunded),
+        ("held or refused by a review", ledger.held.total()),
+        *zip(("open: owed to people", "open: owed by people"), _owed(ledger), strict=True),
+    )
+    print_table(accounts, ((name, money.text(amount, ledger.currency)) for name, amount in others if amount))
+    print_table(_table("pay line", ledger.lines, ledger.currency))
+
+
+def _table(header: str, sums: Mapping[str, int], currency: str) -> Table:
+    table = Table(header, Column("sum", justify="right"))
+    for name, amount in sorted(sums.items()):
+        table.add_row(name, money.text(amount, currency))
+    return table

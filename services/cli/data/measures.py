@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
 from rich.table import Table
 
 from dispatcher.core import money
@@ -21,6 +20,7 @@ from dispatcher.measures.declaration import Family, Value
 from dispatcher.measures.records.couriers import PHASE_TEXTS
 from dispatcher.measures.report import as_data, page
 from services.cli import options
+from services.cli.output import print_table
 from services.cli.stored_log import apply_log
 from services.runtime.settings import Settings
 
@@ -68,18 +68,25 @@ async def _read(source: Path | None, settings: Settings) -> Reading:
 
 
 def _print(reading: Reading, chosen: Any) -> None:
-    console, currency = Console(), reading.records.policy.currency
+    currency = reading.records.policy.currency
     for family in Family:
         rows = [measure for measure in chosen if measure.family is family]
         if not rows:
             continue
-        table = Table(title=family.value, title_style="bold", title_justify="left", padding=(0, 1), show_lines=True)
-        for column in ("measure", "value", "unit"):
-            table.add_column(column, overflow="fold")
+        table = Table(
+            "measure",
+            "value",
+            "unit",
+            title=family.value,
+            title_style="bold",
+            title_justify="left",
+            padding=(0, 1),
+            show_lines=True,
+        )
         for measure in rows:
             unit = "" if measure.unit in ("ratio", "s") or "minor units" in measure.unit else measure.unit
             table.add_row(measure.name, _text(measure.value(reading), measure.unit, currency), unit)
-        console.print(table)
+        print_table(table)
 
 
 def _text(value: Value, unit: str, currency: str) -> str:

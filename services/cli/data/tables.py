@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from typing import Annotated
 
 import typer
-from rich.table import Table
+from rich.table import Column, Table
 
 from dispatcher.core.times import SECOND
 from services.analysis.tables.catalogue import CATALOGUE
@@ -109,11 +109,7 @@ def _print(counts: dict[str, int], place: dict[str, str], sentence: str, as_json
     if as_json:
         print(json.dumps({**place, "rows": counts}))
         return
-    table = Table("table", "rows")
-    table.columns[1].justify = "right"
-    for name, rows in counts.items():
-        table.add_row(name, f"{rows:,}")
-    print_table(table)
+    print_table(Table("table", Column("rows", justify="right")), ((name, f"{rows:,}") for name, rows in counts.items()))
     typer.echo(sentence)
 
 

@@ -240,8 +240,6 @@ def _evaluated(
 
 
 def _show(rows: list[dict[str, Any]]) -> None:
-    table = Table("model", "MAE, s", "MAPE", "bias, s", box=None)
-    for row in rows:
-        table.add_row(row["model"], f"{row['mae_s']:.1f}", f"{row['mape']:.1%}", f"{row['bias_s']:+.1f}")
-    print_table(table)
+    cells = [(row["model"], f"{row['mae_s']:.1f}", f"{row['mape']:.1%}", f"{row['bias_s']:+.1f}") for row in rows]
+    print_table(Table("model", "MAE, s", "MAPE", "bias, s", box=None), cells)
     typer.echo(f"Fitted to {rows[0]['learned_from']} trips, tested on the next {rows[0]['tested_on']}.")

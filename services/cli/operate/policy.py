@@ -139,6 +139,4 @@ def _show_difference(old: policy_pb.Policy, new: policy_pb.Policy, as_json: bool
         typer.echo(f"{old.name!r} and {new.name!r} have the same {len(parameters(old))} parameters.")
         return
     table = Table(Column("parameter", no_wrap=True), f"before ({old.name})", f"after ({new.name})", "meaning")
-    for row in rows:
-        table.add_row(*row)
-    print_table(table)
+    print_table(table, rows)

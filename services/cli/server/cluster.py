@@ -87,9 +87,7 @@ def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
         print(json.dumps({"markets": [dict(zip(names, row, strict=True)) for row in rows]}))
         return
     table = Table("market", "served by", "standing by", box=None, header_style="bold")
-    for market_id, worker, waiting in rows:
-        table.add_row(market_id, worker or "nobody", ", ".join(waiting) or "nobody")
-    print_table(table)
+    print_table(table, ((name, worker or "nobody", ", ".join(waiting) or "nobody") for name, worker, waiting in rows))
 
 
 @cluster_app.command()

@@ -187,10 +187,7 @@ def held(settings: ClusterSettings, webhook: AnyId = None, as_json: options.Json
         if as_json:
             print(json.dumps({"held": [dict(zip(HELD_COLUMNS, row, strict=True)) for row in rows]}))
         elif rows:
-            table = Table(*HELD_COLUMNS)
-            for row in rows:
-                table.add_row(*map(str, row))
-            print_table(table)
+            print_table(Table(*HELD_COLUMNS), rows)
         else:
             typer.echo("No events are held.")
 
@@ -215,14 +212,11 @@ def dead(
             known = {one.id: one for one in await subscriptions.all()}
             async with Sender(allow_private=allow_private or await subscriptions.allows_private()) as sender:
                 letters = [one for one in letters if not await _delivered(context, sender, known, one)]
+        rows = [{"webhook": one.subscription_id, "event": one.event_id, "reason": one.reason} for one in letters]
         if as_json:
-            rows = [{"webhook": one.subscription_id, "event": one.event_id, "reason": one.reason} for one in letters]
             print(json.dumps({"dead_letters": rows}))
         elif letters:
-            table = Table("webhook", "event", "reason")
-            for one in letters:
-                table.add_row(one.subscription_id, one.event_id, one.reason)
-            print_table(table)
+            print_table(Table("webhook", "event", "reason"), (row.values() for row in rows))
         if retry and letters:
             fail(f"{plural(len(letters), 'event')} could not be delivered", FAILED)
         if not letters and not as_json:
