@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import os
 from collections.abc import Callable, Collection, Mapping
@@ -53,22 +54,24 @@ def with_settings(
     kind: type[Settings] = Settings,
     texts: Mapping[str, str] = MappingProxyType({}),
     without_default: Collection[str] = (),
-) -> Callable[[Callable[..., None]], Callable[..., None]]:
+) -> Callable[[Callable[..., object]], Callable[..., None]]:
     """Give a command the option --config and one option for each of these settings.
 
     The command must have a parameter ``settings``. On the command line, the options take its place. The command gets
     the settings from these options, the environment and the file. ``kind``: the settings class. ``texts``: help for
     settings that mean something else here than for `gig serve`. ``without_default``: settings whose default does not
-    apply here.
+    apply here. The command may be a coroutine function.
     """
 
-    def decorated(command: Callable[..., None]) -> Callable[..., None]:
+    def decorated(command: Callable[..., object]) -> Callable[..., None]:
         @wraps(command)
         def run(**arguments: Any) -> None:
             flags = {name: arguments.pop(name) for name in names}
             with reported():
                 file = arguments.pop("config") or (Path(FILE) if os.path.isfile(FILE) else None)
-                command(**arguments, settings=resolve(flags, file, kind=kind))
+                result = command(**arguments, settings=resolve(flags, file, kind=kind))
+                if inspect.iscoroutine(result):
+                    asyncio.run(result)
 
         options = {"config": ConfigFile} | {
             name: _option(name, kind, texts.get(name), has_default=name not in without_default) for name in names
@@ -89,7 +92,7 @@ def with_settings(
     return decorated
 
 
-def with_stored_log(*more: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+def with_stored_log(*more: str) -> Callable[[Callable[..., object]], Callable[..., None]]:
     """Give a command the options for the settings that identify the log of a market, and for ``more``."""
     texts = {"market": "Id of the market.", "roads": "Not needed: a log can be read without its roads."}
     return with_settings("database_url", "data_dir", "market", *more, texts=texts)

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import Mapping
-from pathlib import Path
 
 import typer
 from rich.table import Column, Table
@@ -25,14 +23,17 @@ ledger_app = typer.Typer(help="Check that every ledger entry balances; report an
 
 @ledger_app.command()
 @options.with_stored_log()
-def check(settings: Settings, source: options.LogFile = None, as_json: options.Json = False) -> None:
+async def check(settings: Settings, source: options.LogFile = None, as_json: options.Json = False) -> None:
     """Check the money of every event in a log.
 
     Each event must sum to zero across client, courier, reviewer, platform and tax. Completed jobs must charge the
     quoted fare and pay the offered amount, and tips must reach the courier in full. Exit code 1 means that an amount is
     wrong.
     """
-    ledger, violations = asyncio.run(_check(source, settings))
+    ledger = LedgerCheck()
+    violations: list[str] = []
+    async for event in events_of(source, settings, "checking"):
+        violations.extend(ledger.check(event))
     if as_json:
         sums = {"accounts": dict(ledger.accounts), "lines": dict(ledger.lines), "currency": ledger.currency}
         counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
@@ -47,14 +48,6 @@ def check(settings: Settings, source: options.LogFile = None, as_json: options.J
         typer.echo(f"{name_of(source, settings)}: {postings} in {events}, for {workers}")
         _show(ledger)
     report_violations(violations[:MAX_LISTED], len(violations), "amounts are wrong")
-
-
-async def _check(source: Path | None, settings: Settings) -> tuple[LedgerCheck, list[str]]:
-    ledger = LedgerCheck()
-    violations: list[str] = []
-    async for event in events_of(source, settings, "checking"):
-        violations.extend(ledger.check(event))
-    return ledger, violations
 
 
 def _owed(ledger: LedgerCheck) -> tuple[int, int]:

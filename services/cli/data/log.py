@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
-import sys
 from collections import deque
-from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from datetime import UTC, tzinfo
 from pathlib import Path
@@ -62,9 +59,16 @@ EventsAsJson = Annotated[
 
 @log_app.command()
 @options.with_stored_log()
-def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_json: options.Json = False) -> None:
+async def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_json: options.Json = False) -> None:
     """Write the whole log of a market to a file. The server may be running."""
-    events = asyncio.run(_export(settings, out, _pseudonyms(pseudonymise)))
+    names = _pseudonyms(pseudonymise)
+    async with log_as_of_now(settings) as log:
+        events = 0
+        with progress("exporting", await length_of(log)) as report, open_log(out, "wb") as file:
+            async for event in log.read():
+                write_event(file, event if names is None else names.rewrite(event))
+                events += 1
+                report(events)
     if as_json:
         print(json.dumps({"events": events, "path": str(out)}))
     else:
@@ -73,7 +77,7 @@ def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_json: 
 
 @log_app.command()
 @options.with_stored_log()
-def show(
+async def show(
     settings: Settings,
     source: options.LogFile = None,
     after: After = 0,
@@ -81,16 +85,23 @@ def show(
     as_json: EventsAsJson = False,
 ) -> None:
     """Print events, one a line: number, UTC time, kind, and the job, courier or other subject that it is about."""
-    write = _write_json if as_json else _write_line
+    text_of = _json_of if as_json else line_of
     if source is not None:
-        _print(read_log(source), after, last, write)
-    else:
-        asyncio.run(_show(settings, after, last, write))
+        chosen = (event for event in read_log(source) if event.sequence > after)
+        for event in chosen if last is None else deque(chosen, last):
+            print(text_of(event))
+        return
+    async with stored_log(settings) as store:
+        length = await length_of(store)
+        if last is not None:
+            after = max(after, length - last)
+        async for event in store.read(after):
+            print(text_of(event))
 
 
 @log_app.command()
 @options.with_stored_log()
-def check(
+async def check(
     settings: Settings, source: options.LogFile = None, ack_logs: AckLogs = None, as_json: options.Json = False
 ) -> None:
     """Check that a log is complete and consistent.
@@ -103,7 +114,7 @@ def check(
         acknowledged = [line for path in ack_logs or () for line in read_ack_log(path)]
     except (AckLogError, OSError) as error:
         fail(str(error), USAGE)
-    verifier = asyncio.run(verify_log(events_of(source, settings, "checking"), acknowledged))
+    verifier = await verify_log(events_of(source, settings, "checking"), acknowledged)
     if as_json:
         counts = {"events": verifier.events, "jobs": verifier.jobs, "acknowledged": len(acknowledged)}
         print(json.dumps(counts | {"faults": verifier.violation_count, "first_faults": verifier.first_violations}))
@@ -120,49 +131,10 @@ def check(
 
 @log_app.command()
 @options.with_stored_log()
-def audit(
+async def audit(
     settings: Settings, source: options.LogFile = None, person: Person = None, as_json: options.Json = False
 ) -> None:
     """List what operators and reviewers did: what they changed, decided and read, about whom, and when."""
-    asyncio.run(_audit(source, settings, person, as_json))
-
-
-@log_app.command()
-@options.with_stored_log()
-def retain(settings: Settings, as_json: options.Json = False) -> None:
-    """Round and delete old positions as the policy in force requires. A running server does this every hour."""
-    counts = asyncio.run(_retain(settings))
-    if as_json:
-        print(json.dumps(counts))
-    else:
-        changed = ", ".join(f"{plural(count, 'event')} {stage}" for stage, count in counts.items())
-        typer.echo(changed or "Nothing to do: the policy keeps all positions.")
-
-
-async def _retain(settings: Settings) -> dict[str, int]:
-    """Apply the policy in force at the log's last event, as of the time of that event."""
-    async with stored_log(settings) as store:
-        await length_of(store)
-        policy, now_us, numbers = policy_pb.Policy(), 0, dict[str, int]()
-        async for event in store.read():
-            now_us = micros(event.time)
-            if event.HasField("policy_set"):
-                policy = event.policy_set.policy
-            if event.HasField("courier_online"):
-                numbers[event.courier_online.courier_id] = event.courier_online.courier_number
-        return await retention.apply_retention(store.pool, store.market_id, policy.privacy, now_us, numbers)
-
-
-def _pseudonyms(path: Path | None) -> Pseudonyms | None:
-    if path is None:
-        return None
-    try:
-        return Pseudonyms(path.read_bytes().strip())
-    except InvalidKey as error:
-        fail(f"{path}: {error}", USAGE)
-
-
-async def _audit(source: Path | None, settings: Settings, person: str | None, as_json: bool) -> None:
     table = Table("event", "time", "who", "role", "did", "about")
     zone: tzinfo = UTC
     async for event in events_of(source, settings, "reading"):
@@ -182,38 +154,36 @@ async def _audit(source: Path | None, settings: Settings, person: str | None, as
             typer.echo("The log holds no action of an operator or reviewer.")
 
 
-async def _export(settings: Settings, out: Path, names: Pseudonyms | None) -> int:
-    """Return the number of events that were written."""
-    async with log_as_of_now(settings) as log:
-        count = 0
-        with progress("exporting", await length_of(log)) as report, open_log(out, "wb") as file:
-            async for event in log.read():
-                write_event(file, event if names is None else names.rewrite(event))
-                count += 1
-                report(count)
-        return count
-
-
-async def _show(settings: Settings, after: int, last: int | None, write: Callable[[events_pb.Event], None]) -> None:
+@log_app.command()
+@options.with_stored_log()
+async def retain(settings: Settings, as_json: options.Json = False) -> None:
+    """Round and delete old positions as the policy in force requires. A running server does this every hour."""
+    # Apply the policy in force at the log's last event, as of the time of that event.
     async with stored_log(settings) as store:
-        length = await length_of(store)
-        if last is not None:
-            after = max(after, length - last)
-        async for event in store.read(after):
-            write(event)
+        await length_of(store)
+        policy, now_us, numbers = policy_pb.Policy(), 0, dict[str, int]()
+        async for event in store.read():
+            now_us = micros(event.time)
+            if event.HasField("policy_set"):
+                policy = event.policy_set.policy
+            if event.HasField("courier_online"):
+                numbers[event.courier_online.courier_id] = event.courier_online.courier_number
+        counts = await retention.apply_retention(store.pool, store.market_id, policy.privacy, now_us, numbers)
+    if as_json:
+        print(json.dumps(counts))
+    else:
+        changed = ", ".join(f"{plural(count, 'event')} {stage}" for stage, count in counts.items())
+        typer.echo(changed or "Nothing to do: the policy keeps all positions.")
 
 
-def _print(
-    events: Iterator[events_pb.Event], after: int, last: int | None, write: Callable[[events_pb.Event], None]
-) -> None:
-    chosen = (event for event in events if event.sequence > after)
-    for event in chosen if last is None else deque(chosen, last):
-        write(event)
+def _pseudonyms(path: Path | None) -> Pseudonyms | None:
+    if path is None:
+        return None
+    try:
+        return Pseudonyms(path.read_bytes().strip())
+    except InvalidKey as error:
+        fail(f"{path}: {error}", USAGE)
 
 
-def _write_line(event: events_pb.Event) -> None:
-    sys.stdout.write(f"{line_of(event)}\n")
-
-
-def _write_json(event: events_pb.Event) -> None:
-    sys.stdout.write(f"{json.dumps(as_data(event))}\n")
+def _json_of(event: events_pb.Event) -> str:
+    return json.dumps(as_data(event))

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import re
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -37,7 +35,7 @@ AsPage = Annotated[bool, typer.Option("--docs", help="Print the catalogue of mea
 
 
 @options.with_stored_log()
-def measures(
+async def measures(
     settings: Settings,
     source: options.LogFile = None,
     family: InFamily = None,
@@ -52,19 +50,15 @@ def measures(
     if docs:
         print(page(), end="")
         return
-    reading = asyncio.run(_read(source, settings))
+    measured = Measures()
+    await apply_log(measured.apply, source, settings, "measuring")
+    measured.bring_to(measured.records.now_us)
+    reading = Reading(measured)
     chosen = [measure for measure in CATALOGUE if family in (None, measure.family)]
     if as_json:
         print(json.dumps(as_data(reading, chosen)))
         return
     _print(reading, chosen)
-
-
-async def _read(source: Path | None, settings: Settings) -> Reading:
-    measures = Measures()
-    await apply_log(measures.apply, source, settings, "measuring")
-    measures.bring_to(measures.records.now_us)
-    return Reading(measures)
 
 
 def _print(reading: Reading, chosen: Any) -> None:

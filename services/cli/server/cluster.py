@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable, Iterable
-from typing import Annotated, TypeVar
+from collections.abc import Iterable
+from contextlib import AbstractAsyncContextManager
+from typing import Annotated
 
 import typer
 from google.protobuf.json_format import MessageToDict
@@ -29,8 +30,6 @@ from services.runtime.settings import Settings
 from services.runtime.tasks import run_process
 from services.worker.host.tasks import MarketLost
 
-T = TypeVar("T")
-
 # --- gig cluster
 
 cluster_app = typer.Typer(
@@ -53,9 +52,10 @@ Force = Annotated[bool, typer.Option("--force", help="Also if no other worker st
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
+async def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
     """Show the processes of the cluster, with the markets of each worker."""
-    found = _connected(settings, processes)
+    async with _connected(settings) as connection:
+        found = await processes(connection)
     if as_json:
         print(json.dumps({"processes": [MessageToDict(one, preserving_proto_field_name=True) for one in found]}))
         return
@@ -69,14 +69,10 @@ def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
+async def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
     """Show which worker serves each market, and which ones stand by."""
-
-    async def read(connection: Client) -> tuple[list[pb.Presence], list[str]]:
+    async with _connected(settings) as connection:
         found, known = await asyncio.gather(processes(connection), known_markets(connection))
-        return found, known
-
-    found, known = _connected(settings, read)
     served = serving(found)
     rows = [
         (market_id, served[market_id].process_id if market_id in served else "", _names(standing_by(found, market_id)))
@@ -92,37 +88,35 @@ def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def move(settings: ClusterSettings, market: Market, worker: Worker) -> None:
+async def move(settings: ClusterSettings, market: Market, worker: Worker) -> None:
     """Let another worker serve a market. Edges hold the calls for a moment; none is refused."""
-    response = _connected(settings, lambda connection: operations.move(connection, market, worker))
+    async with _connected(settings) as connection:
+        response = await operations.move(connection, market, worker)
     typer.echo(f"{worker} serves market {market}. The pause was {response['pause_s'] * 1000:.0f} ms.")
 
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def drain(settings: ClusterSettings, worker: Worker, force: Force = False) -> None:
+async def drain(settings: ClusterSettings, worker: Worker, force: Force = False) -> None:
     """Pass all markets of a worker to others, for example before an upgrade. It takes none until it is restarted."""
-    response = _connected(settings, lambda connection: operations.drain(connection, worker, force=force))
+    async with _connected(settings) as connection:
+        response = await operations.drain(connection, worker, force=force)
     passed_on = response["markets"]
     typer.echo(f"{worker} has passed on {', '.join(passed_on)}" if passed_on else f"{worker} served no market")
 
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def forget(settings: ClusterSettings, market: Market) -> None:
+async def forget(settings: ClusterSettings, market: Market) -> None:
     """Remove a market that no longer exists from the directory, so that edges send it no calls."""
-    _connected(settings, lambda connection: operations.forget(connection, market))
+    async with _connected(settings) as connection:
+        await operations.forget(connection, market)
     typer.echo(f"the directory no longer has market {market}")
 
 
-def _connected(settings: ClusterSettings, work: Callable[[Client], Awaitable[T]]) -> T:
-    """Return the result of ``work``, which gets a connection to NATS."""
-
-    async def run() -> T:
-        async with connected(settings, "operator", "operator") as connection:
-            return await work(connection)
-
-    return asyncio.run(run())
+def _connected(settings: ClusterSettings) -> AbstractAsyncContextManager[Client]:
+    """Connect to NATS as an operator."""
+    return connected(settings, "operator", "operator")
 
 
 def _names(found: Iterable[pb.Presence]) -> list[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from datetime import timedelta
 from typing import Annotated
@@ -66,7 +65,7 @@ def run(settings: ClusterSettings, market: Markets = None, form: FormatName = "j
 
 @feed_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def tail(
+async def tail(
     settings: ClusterSettings,
     market: Markets = None,
     kind: Kinds = None,
@@ -74,15 +73,10 @@ def tail(
     as_json: EventsAsJson = False,
 ) -> None:
     """Print events as they come, one a line, until it is stopped."""
-    asyncio.run(_tail(settings, valid_markets(market), valid_kinds(kind), _valid_since(since), as_json))
-
-
-async def _tail(
-    settings: ClusterSettings, markets: list[str], kinds: list[str], since: timedelta | int | None, as_json: bool
-) -> None:
+    markets, kinds, start = valid_markets(market), valid_kinds(kind), _valid_since(since)
     async with connected(settings, "tail", USER) as client:
         await warn_of_unpublished(client, markets)
-        await until_stopped(client, _print_events(client, streams.filter_subjects(markets, kinds), since, as_json))
+        await until_stopped(client, _print_events(client, streams.filter_subjects(markets, kinds), start, as_json))
 
 
 async def _print_events(client: Client, filters: list[str], since: timedelta | int | None, as_json: bool) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Annotated
 from urllib.parse import urlsplit
 
@@ -90,7 +90,7 @@ def run(
 
 @webhooks_app.command()
 @with_nats
-def add(
+async def add(
     url: Annotated[str, typer.Argument(help="Address of the endpoint: https://…", metavar="URL")],
     settings: ClusterSettings,
     market: Markets = None,
@@ -100,8 +100,7 @@ def add(
     """Add a webhook that gets events from now on. Prints its id, and the secret to check its signatures."""
     _check_url(url)
     markets, kinds = valid_markets(market), valid_kinds(kind)
-
-    async def work(subscriptions: Subscriptions, client: Client) -> None:
+    async with _opened(settings) as (subscriptions, client):
         await warn_of_unpublished(client, markets)
         address = await private_address_of(urlsplit(url).hostname or "")
         if address and not await subscriptions.allows_private():
@@ -112,15 +111,12 @@ def add(
         else:
             typer.echo(f"Added webhook {added.id}. The secret of its signatures is {added.secret}")
 
-    _run(settings, work)
-
 
 @webhooks_app.command("list")
 @with_nats
-def list_webhooks(settings: ClusterSettings, as_json: options.Json = False) -> None:
+async def list_webhooks(settings: ClusterSettings, as_json: options.Json = False) -> None:
     """List the webhooks, without their secrets."""
-
-    async def work(subscriptions: Subscriptions, _client: Client) -> None:
+    async with _opened(settings) as (subscriptions, _client):
         found = await subscriptions.all()
         if as_json:
             print(json.dumps({"webhooks": [_described(one) for one in found]}))
@@ -135,29 +131,28 @@ def list_webhooks(settings: ClusterSettings, as_json: options.Json = False) -> N
         else:
             typer.echo("There are no webhooks. `gig webhooks add URL` adds one.")
 
-    _run(settings, work)
-
 
 @webhooks_app.command()
 @with_nats
-def remove(webhook: Id, settings: ClusterSettings) -> None:
+async def remove(webhook: Id, settings: ClusterSettings) -> None:
     """Remove a webhook. Events that it did not get yet are not delivered."""
-    _run(settings, lambda subscriptions, _client: subscriptions.remove(webhook))
+    async with _opened(settings) as (subscriptions, _client):
+        await subscriptions.remove(webhook)
 
 
 @webhooks_app.command()
 @with_nats
-def enable(webhook: Id, settings: ClusterSettings) -> None:
+async def enable(webhook: Id, settings: ClusterSettings) -> None:
     """Continue a webhook that is disabled because its endpoint responded with 410. It gets all events since then."""
-    _run(settings, lambda subscriptions, _client: subscriptions.set_disabled(webhook, ""))
+    async with _opened(settings) as (subscriptions, _client):
+        await subscriptions.set_disabled(webhook, "")
 
 
 @webhooks_app.command("test")
 @with_nats
-def send_trial(webhook: Id, settings: ClusterSettings, allow_private: AllowPrivateToo = False) -> None:
+async def send_trial(webhook: Id, settings: ClusterSettings, allow_private: AllowPrivateToo = False) -> None:
     """Send a signed event of the type webhook_test to a webhook, and print the response."""
-
-    async def work(subscriptions: Subscriptions, _client: Client) -> None:
+    async with _opened(settings) as (subscriptions, _client):
         event_id, body = trial_event()
         async with Sender(allow_private=allow_private or await subscriptions.allows_private()) as sender:
             response = await sender.send(await subscriptions.get(webhook), event_id, body)
@@ -165,15 +160,12 @@ def send_trial(webhook: Id, settings: ClusterSettings, allow_private: AllowPriva
             fail(f"the endpoint did not accept the event: {response}", FAILED)
         typer.echo(f"The endpoint accepted the event: {response}.")
 
-    _run(settings, work)
-
 
 @webhooks_app.command()
 @with_nats
-def held(settings: ClusterSettings, webhook: AnyId = None, as_json: options.Json = False) -> None:
+async def held(settings: ClusterSettings, webhook: AnyId = None, as_json: options.Json = False) -> None:
     """List the subjects whose events wait for a refused one, with the first event and the number of events."""
-
-    async def work(subscriptions: Subscriptions, client: Client) -> None:
+    async with _opened(settings) as (subscriptions, client):
         rows = []
         for one in [await subscriptions.get(webhook)] if webhook else await subscriptions.all():
             by_subject: dict[str, list[Undelivered]] = {}
@@ -191,12 +183,10 @@ def held(settings: ClusterSettings, webhook: AnyId = None, as_json: options.Json
         else:
             typer.echo("No events are held.")
 
-    _run(settings, work)
-
 
 @webhooks_app.command()
 @with_nats
-def dead(
+async def dead(
     settings: ClusterSettings,
     webhook: AnyId = None,
     retry: Retry = False,
@@ -204,8 +194,7 @@ def dead(
     as_json: options.Json = False,
 ) -> None:
     """List the events that could not be delivered, with the reasons, or deliver them again."""
-
-    async def work(subscriptions: Subscriptions, client: Client) -> None:
+    async with _opened(settings) as (subscriptions, client):
         context = client.jetstream()
         letters = [letter async for letter in dead_letters(context, webhook or streams.ANY)]
         if retry:
@@ -222,8 +211,6 @@ def dead(
         if not letters and not as_json:
             typer.echo("There are no undelivered events.")
 
-    _run(settings, work)
-
 
 async def _delivered(
     context: JetStreamContext, sender: Sender, known: dict[str, Subscription], letter: Undelivered
@@ -236,12 +223,10 @@ async def _delivered(
     return True
 
 
-def _run(settings: ClusterSettings, work: Callable[[Subscriptions, Client], Awaitable[None]]) -> None:
-    async def connected_work() -> None:
-        async with connected(settings, "webhooks command", USER) as client:
-            await work(await Subscriptions.open(client.jetstream()), client)
-
-    asyncio.run(connected_work())
+@asynccontextmanager
+async def _opened(settings: ClusterSettings) -> AsyncIterator[tuple[Subscriptions, Client]]:
+    async with connected(settings, "webhooks command", USER) as client:
+        yield await Subscriptions.open(client.jetstream()), client
 
 
 def _check_url(url: str) -> None:
