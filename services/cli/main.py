@@ -17,7 +17,7 @@ import typer
 import typer.main
 from typer.core import TyperCommand, TyperGroup
 
-from services.cli.failures import FAILED, USAGE, fail
+from services.cli.failures import FAILED, USAGE, fail, warn
 
 # --- Missing extras
 
@@ -195,7 +195,7 @@ def _start(_version: Version = False) -> None:
         from services.runtime.settings import unknown_variables
 
         for sentence in unknown_variables(os.environ, ClusterSettings):
-            typer.secho(f"gig: {sentence}", err=True, fg=typer.colors.YELLOW)
+            warn(sentence)
 
 
 @cache

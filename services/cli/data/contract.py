@@ -9,7 +9,7 @@ import typer
 
 from dispatcher.core.formatting import plural
 from services.calls.client_contract import DESCRIPTOR_SET, contract_files
-from services.cli.failures import FAILED, fail
+from services.cli.failures import reported
 
 contract_app = typer.Typer(help="Export the contract for clients in other languages.", no_args_is_help=True)
 
@@ -23,11 +23,9 @@ def export(out: Out) -> None:
     protoc, buf, @grpc/proto-loader and grpcurl load them without other files. Comments describe what fields accept.
     """
     files = contract_files()
-    try:
+    with reported():
         for name, content in files.items():
             path = out / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
-    except OSError as error:
-        fail(f"{error.filename}: {error.strerror}", FAILED)
     typer.echo(f"{out}: {plural(len(files) - 1, '.proto file')} and {DESCRIPTOR_SET}")

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any
@@ -105,11 +104,11 @@ def fit(
     measured time. With --roads, the command also fits a factor for the speeds of the network in each hour. Hours are
     those of the time zone of the log's last policy.
     """
-    with _reading(log) as (trips, policy):
-        straight = fitted_straight_line(trips, _circuity(policy))
-        loaded = _networks(settings)
-        rows = _evaluated(trips, policy, loaded)
-        factors = {name: list(_speed_factors(network, trips)) for name, network in loaded.items()}
+    trips, policy = _trips(log)
+    straight = fitted_straight_line(trips, _circuity(policy))
+    loaded = _networks(settings)
+    rows = _evaluated(trips, policy, loaded)
+    factors = {name: list(_speed_factors(network, trips)) for name, network in loaded.items()}
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
     if as_json:
         fitted = {"circuity": straight.circuity, "speeds_mps": speeds}
@@ -179,28 +178,26 @@ def _road_s(network: RoadTable, trips: Trips) -> Floats:
     return network.on(trips.profile).legs(trips.from_lat, trips.from_lng, trips.to_lat, trips.to_lng, 0.0)[1]
 
 
-@contextmanager
-def _reading(log: Path) -> Iterator[tuple[Trips, policy_pb.Policy]]:
-    """Yield the log's trips and its last policy. End the command if there are too few trips."""
-    with reported():
-        try:
-            with Console(stderr=True).status(f"reading {log}"):
-                trips, market = trips_of_log(read_log(log))
-        except (LogFileError, OSError) as error:  # both name the file
-            fail(str(error), USAGE)
-        policy = queries.policy(market)
-        if policy.travel.HasField("planar"):
-            fail(f"{log}: its policy uses planar travel; give a log with latitudes and longitudes", FAILED)
-        plausible = without_implausible(trips)
-        if len(plausible) < len(trips):
-            left_out = len(trips) - len(plausible)
-            typer.echo(f"Left out {left_out} trips with impossible times or distances.", err=True)
-        if len(plausible) < FEWEST_TRIPS:
-            fail(
-                f"{log}: has {len(plausible)} direct trips from pickup to drop-off; at least {FEWEST_TRIPS} are needed",
-                FAILED,
-            )
-        yield plausible, policy
+def _trips(log: Path) -> tuple[Trips, policy_pb.Policy]:
+    """Return the log's trips and its last policy. End the command if there are too few trips."""
+    try:
+        with Console(stderr=True).status(f"reading {log}"):
+            trips, market = trips_of_log(read_log(log))
+    except (LogFileError, OSError) as error:  # both name the file
+        fail(str(error), USAGE)
+    policy = queries.policy(market)
+    if policy.travel.HasField("planar"):
+        fail(f"{log}: its policy uses planar travel; give a log with latitudes and longitudes", FAILED)
+    plausible = without_implausible(trips)
+    if len(plausible) < len(trips):
+        left_out = len(trips) - len(plausible)
+        typer.echo(f"Left out {left_out} trips with impossible times or distances.", err=True)
+    if len(plausible) < FEWEST_TRIPS:
+        fail(
+            f"{log}: has {len(plausible)} direct trips from pickup to drop-off; at least {FEWEST_TRIPS} are needed",
+            FAILED,
+        )
+    return plausible, policy
 
 
 def _circuity(policy: policy_pb.Policy) -> float:

@@ -15,20 +15,17 @@ from rich.table import Table
 
 from gig.v1 import bus_pb2 as pb
 from services.cli import options
-from services.cli.failures import FAILED, USAGE, fail
+from services.cli.failures import USAGE, fail
 from services.cli.options import ANNOUNCED, ATTENTION, NATS, STATUS_ADDRESS, with_settings
 from services.cli.output import print_table
+from services.cli.server.serve import run_server
 from services.cluster import operations
 from services.cluster.edge_process import run_edge
 from services.cluster.operations import known_markets, processes, serving, standing_by
 from services.cluster.worker import run_worker
-from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
-from services.runtime.process import rare_collections
 from services.runtime.settings import Settings
-from services.runtime.tasks import run_process
-from services.worker.host.tasks import MarketLost
 
 # --- gig cluster
 
@@ -156,9 +153,7 @@ def edge(settings: ClusterSettings) -> None:
     Run as many edges as you need behind a load balancer. On SIGTERM or Ctrl-C the edge finishes the calls in progress,
     and apps connect to another one.
     """
-    logs.set_up()
-    with rare_collections():
-        run_process(run_edge(settings))
+    run_server(lambda: run_edge(settings))
 
 
 # --- gig worker
@@ -192,9 +187,4 @@ def worker(settings: ClusterSettings) -> None:
         fail("database_url: set --database-url to the PostgreSQL server that holds the markets' logs", USAGE)
     if "market" not in settings.model_fields_set and settings.markets is None:
         fail("market: name the markets of this worker with --market or --markets", USAGE)
-    logs.set_up()
-    try:
-        with rare_collections():
-            run_process(run_worker(settings))
-    except MarketLost as error:
-        fail(str(error), FAILED)
+    run_server(lambda: run_worker(settings))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from rich.table import Column, Table
 
@@ -25,10 +27,15 @@ def serve(settings: Settings) -> None:
     The data is in an embedded PostgreSQL, or in the one that --database-url names. On SIGTERM or Ctrl-C the server
     finishes the work in progress and then stops with exit code 0.
     """
+    run_server(lambda: Server(settings).run())
+
+
+def run_server(main: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Run a process that serves calls, with logging. End the command if the process loses a market."""
     logs.set_up()
     try:
         with rare_collections():
-            run_process(Server(settings).run())
+            run_process(main())
     except MarketLost as error:
         fail(str(error), FAILED)
 
