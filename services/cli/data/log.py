@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections import deque
+from collections.abc import Callable
 from dataclasses import asdict
 from datetime import UTC, tzinfo
 from pathlib import Path
@@ -77,7 +79,7 @@ async def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_
 
 @log_app.command()
 @options.with_stored_log()
-async def show(
+def show(
     settings: Settings,
     source: options.LogFile = None,
     after: After = 0,
@@ -90,7 +92,13 @@ async def show(
         chosen = (event for event in read_log(source) if event.sequence > after)
         for event in chosen if last is None else deque(chosen, last):
             print(text_of(event))
-        return
+    else:
+        asyncio.run(_show_stored(settings, after, last, text_of))
+
+
+async def _show_stored(
+    settings: Settings, after: int, last: int | None, text_of: Callable[[events_pb.Event], str]
+) -> None:
     async with stored_log(settings) as store:
         length = await length_of(store)
         if last is not None:
