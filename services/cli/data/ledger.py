@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
-from pathlib import Path
+from collections.abc import Mapping
 
 import typer
-from rich.table import Table
+from rich.table import Column, Table
 
 from dispatcher.core import money
 from dispatcher.core.formatting import plural
@@ -24,14 +23,17 @@ ledger_app = typer.Typer(help="Check that every ledger entry balances; report an
 
 @ledger_app.command()
 @options.with_stored_log()
-def check(settings: Settings, source: options.LogFile = None, as_json: options.Json = False) -> None:
+async def check(settings: Settings, source: options.LogFile = None, as_json: options.Json = False) -> None:
     """Check the money of every event in a log.
 
     Each event must sum to zero across client, courier, reviewer, platform and tax. Completed jobs must charge the
     quoted fare and pay the offered amount, and tips must reach the courier in full. Exit code 1 means that an amount is
     wrong.
     """
-    ledger, violations = asyncio.run(_check(source, settings))
+    ledger = LedgerCheck()
+    violations: list[str] = []
+    async for event in events_of(source, settings, "checking"):
+        violations.extend(ledger.check(event))
     if as_json:
         sums = {"accounts": dict(ledger.accounts), "lines": dict(ledger.lines), "currency": ledger.currency}
         counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
@@ -48,14 +50,6 @@ def check(settings: Settings, source: options.LogFile = None, as_json: options.J
     report_violations(violations[:MAX_LISTED], len(violations), "amounts are wrong")
 
 
-async def _check(source: Path | None, settings: Settings) -> tuple[LedgerCheck, list[str]]:
-    ledger = LedgerCheck()
-    violations: list[str] = []
-    async for event in events_of(source, settings, "checking"):
-        violations.extend(ledger.check(event))
-    return ledger, violations
-
-
 def _owed(ledger: LedgerCheck) -> tuple[int, int]:
     """Return what the platform owes to people and what they owe to it, in minor units."""
     balances = [account.balance.minor_units for account in ledger.balances.values()]
@@ -63,22 +57,20 @@ def _owed(ledger: LedgerCheck) -> tuple[int, int]:
 
 
 def _show(ledger: LedgerCheck) -> None:
-    table = Table("account", "sum")
-    table.columns[1].justify = "right"
-    for account, amount in sorted(ledger.accounts.items()):
-        table.add_row(account, money.text(amount, ledger.currency))
-    table.add_section()
-    table.add_row("total", money.text(sum(ledger.accounts.values()), ledger.currency))
-    lines = Table("pay line", "sum")
-    lines.columns[1].justify = "right"
-    for line, amount in sorted(ledger.lines.items()):
-        lines.add_row(line, money.text(amount, ledger.currency))
-    if ledger.refunded:
-        table.add_row("refunds to clients", money.text(ledger.refunded, ledger.currency))
-    if held := ledger.held.total():
-        table.add_row("held or refused by a review", money.text(held, ledger.currency))
-    for name, amount in zip(("open: owed to people", "open: owed by people"), _owed(ledger), strict=True):
-        if amount:
-            table.add_row(name, money.text(amount, ledger.currency))
-    print_table(table)
-    print_table(lines)
+    accounts = _table("account", ledger.accounts, ledger.currency)
+    accounts.add_section()
+    accounts.add_row("total", money.text(sum(ledger.accounts.values()), ledger.currency))
+    others = (
+        ("refunds to clients", ledger.refunded),
+        ("held or refused by a review", ledger.held.total()),
+        *zip(("open: owed to people", "open: owed by people"), _owed(ledger), strict=True),
+    )
+    print_table(accounts, ((name, money.text(amount, ledger.currency)) for name, amount in others if amount))
+    print_table(_table("pay line", ledger.lines, ledger.currency))
+
+
+def _table(header: str, sums: Mapping[str, int], currency: str) -> Table:
+    table = Table(header, Column("sum", justify="right"))
+    for name, amount in sorted(sums.items()):
+        table.add_row(name, money.text(amount, currency))
+    return table

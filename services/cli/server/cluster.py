@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable, Iterable
-from typing import Annotated, TypeVar
+from collections.abc import Iterable
+from contextlib import AbstractAsyncContextManager
+from typing import Annotated
 
 import typer
 from google.protobuf.json_format import MessageToDict
@@ -14,22 +15,17 @@ from rich.table import Table
 
 from gig.v1 import bus_pb2 as pb
 from services.cli import options
-from services.cli.failures import FAILED, USAGE, fail
+from services.cli.failures import USAGE, fail
 from services.cli.options import ANNOUNCED, ATTENTION, NATS, STATUS_ADDRESS, with_settings
 from services.cli.output import print_table
+from services.cli.server.serve import run_server
 from services.cluster import operations
 from services.cluster.edge_process import run_edge
 from services.cluster.operations import known_markets, processes, serving, standing_by
 from services.cluster.worker import run_worker
-from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
-from services.runtime.process import rare_collections
 from services.runtime.settings import Settings
-from services.runtime.tasks import run_process
-from services.worker.host.tasks import MarketLost
-
-T = TypeVar("T")
 
 # --- gig cluster
 
@@ -53,9 +49,10 @@ Force = Annotated[bool, typer.Option("--force", help="Also if no other worker st
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
+async def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
     """Show the processes of the cluster, with the markets of each worker."""
-    found = _connected(settings, processes)
+    async with _connected(settings) as connection:
+        found = await processes(connection)
     if as_json:
         print(json.dumps({"processes": [MessageToDict(one, preserving_proto_field_name=True) for one in found]}))
         return
@@ -69,14 +66,10 @@ def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
+async def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
     """Show which worker serves each market, and which ones stand by."""
-
-    async def read(connection: Client) -> tuple[list[pb.Presence], list[str]]:
+    async with _connected(settings) as connection:
         found, known = await asyncio.gather(processes(connection), known_markets(connection))
-        return found, known
-
-    found, known = _connected(settings, read)
     served = serving(found)
     rows = [
         (market_id, served[market_id].process_id if market_id in served else "", _names(standing_by(found, market_id)))
@@ -87,44 +80,40 @@ def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
         print(json.dumps({"markets": [dict(zip(names, row, strict=True)) for row in rows]}))
         return
     table = Table("market", "served by", "standing by", box=None, header_style="bold")
-    for market_id, worker, waiting in rows:
-        table.add_row(market_id, worker or "nobody", ", ".join(waiting) or "nobody")
-    print_table(table)
+    print_table(table, ((name, worker or "nobody", ", ".join(waiting) or "nobody") for name, worker, waiting in rows))
 
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def move(settings: ClusterSettings, market: Market, worker: Worker) -> None:
+async def move(settings: ClusterSettings, market: Market, worker: Worker) -> None:
     """Let another worker serve a market. Edges hold the calls for a moment; none is refused."""
-    response = _connected(settings, lambda connection: operations.move(connection, market, worker))
+    async with _connected(settings) as connection:
+        response = await operations.move(connection, market, worker)
     typer.echo(f"{worker} serves market {market}. The pause was {response['pause_s'] * 1000:.0f} ms.")
 
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def drain(settings: ClusterSettings, worker: Worker, force: Force = False) -> None:
+async def drain(settings: ClusterSettings, worker: Worker, force: Force = False) -> None:
     """Pass all markets of a worker to others, for example before an upgrade. It takes none until it is restarted."""
-    response = _connected(settings, lambda connection: operations.drain(connection, worker, force=force))
+    async with _connected(settings) as connection:
+        response = await operations.drain(connection, worker, force=force)
     passed_on = response["markets"]
     typer.echo(f"{worker} has passed on {', '.join(passed_on)}" if passed_on else f"{worker} served no market")
 
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
-def forget(settings: ClusterSettings, market: Market) -> None:
+async def forget(settings: ClusterSettings, market: Market) -> None:
     """Remove a market that no longer exists from the directory, so that edges send it no calls."""
-    _connected(settings, lambda connection: operations.forget(connection, market))
+    async with _connected(settings) as connection:
+        await operations.forget(connection, market)
     typer.echo(f"the directory no longer has market {market}")
 
 
-def _connected(settings: ClusterSettings, work: Callable[[Client], Awaitable[T]]) -> T:
-    """Return the result of ``work``, which gets a connection to NATS."""
-
-    async def run() -> T:
-        async with connected(settings, "operator", "operator") as connection:
-            return await work(connection)
-
-    return asyncio.run(run())
+def _connected(settings: ClusterSettings) -> AbstractAsyncContextManager[Client]:
+    """Connect to NATS as an operator."""
+    return connected(settings, "operator", "operator")
 
 
 def _names(found: Iterable[pb.Presence]) -> list[str]:
@@ -164,9 +153,7 @@ def edge(settings: ClusterSettings) -> None:
     Run as many edges as you need behind a load balancer. On SIGTERM or Ctrl-C the edge finishes the calls in progress,
     and apps connect to another one.
     """
-    logs.set_up()
-    with rare_collections():
-        run_process(run_edge(settings))
+    run_server(lambda: run_edge(settings))
 
 
 # --- gig worker
@@ -200,9 +187,4 @@ def worker(settings: ClusterSettings) -> None:
         fail("database_url: set --database-url to the PostgreSQL server that holds the markets' logs", USAGE)
     if "market" not in settings.model_fields_set and settings.markets is None:
         fail("market: name the markets of this worker with --market or --markets", USAGE)
-    logs.set_up()
-    try:
-        with rare_collections():
-            run_process(run_worker(settings))
-    except MarketLost as error:
-        fail(str(error), FAILED)
+    run_server(lambda: run_worker(settings))
