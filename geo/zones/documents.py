@@ -108,16 +108,6 @@ _REFUSED = re.compile(f"[{_CONTROLS}{_INVISIBLE}{_REORDERING}{_NONCHARACTERS}]")
 _REFUSED_IN_A_LINE = re.compile(f"[{_CONTROLS}{_LAYOUT}{_INVISIBLE}{_REORDERING}{_NONCHARACTERS}]")
 
 
-def is_clean(text: str) -> bool:
-    """Return whether a text of one line contains only allowed characters."""
-    return text.isprintable() or _REFUSED_IN_A_LINE.search(text) is None
-
-
-def is_clean_multiline(text: str) -> bool:
-    """Return whether a text with line breaks and tabs contains only allowed characters."""
-    return text.isprintable() or _REFUSED.search(text) is None
-
-
 def text_violation(text: str, multiline: bool = False) -> str:
     """Return a sentence about the first character that is not allowed, or an empty string."""
     match = (_REFUSED if multiline else _REFUSED_IN_A_LINE).search(text)

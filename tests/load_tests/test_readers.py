@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from geo.zones.documents import is_clean_multiline
+from geo.zones.documents import text_violation
 from load_tests.research.traces.formats import FORMATS
 from tests.sizes import Size
 from tests.support.fuzz.mutations import damaged
@@ -51,7 +51,7 @@ def test_every_text_file_may_begin_with_a_byte_order_mark(name: str, tmp_path: P
 
 def is_text(data: bytes) -> bool:
     try:
-        return is_clean_multiline(data.decode())
+        return not text_violation(data.decode(), multiline=True)
     except UnicodeDecodeError:
         return False
 

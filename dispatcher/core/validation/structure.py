@@ -1,13 +1,12 @@
 """Check the structure of messages: times, durations, texts, numbers and lengths of lists.
 
-Each type of message has a compiled checker, which only says whether a message is valid. Invalid messages are then
-searched for the invalid fields.
+Each type of message has a checker, which visits only the fields that are set.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from functools import cache
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from math import isfinite
 from typing import Any
 
@@ -18,11 +17,12 @@ from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import EARLIEST_S, LATEST_S, LONGEST_S
-from geo.zones.documents import BYTE_ORDER_MARK, is_clean, is_clean_multiline, text_violation
+from geo.zones.documents import BYTE_ORDER_MARK, text_violation
 
 # (path of the field, what is wrong with it)
 Violation = tuple[str, str]
-Check = Callable[[Any], bool]
+# Returns the violations of a value, given its path.
+Check = Callable[[Any, str], list[Violation]]
 
 NANOS = 1_000_000_000
 # The patterns of the contract in words. None of them allows control characters.
@@ -65,86 +65,76 @@ _TIME, _SPAN = Timestamp.DESCRIPTOR.full_name, Duration.DESCRIPTOR.full_name
 def structure_violations(message: Message) -> list[Violation]:
     """Return the violations of a message's structure, each with the path of its field."""
     check = checker(message.DESCRIPTOR)
-    if check is None or check(message):
-        return []
-    return list(_message_violations(message, ""))
+    return [] if check is None else check(message, "")
 
 
 @cache
-def checker(descriptor: Descriptor) -> Check | None:
+def checker(descriptor: Descriptor, above: tuple[str, ...] = ()) -> Check | None:
     """Return the checker of a type of message, or None if the rules of the contract suffice.
 
-    Raises TypeError for types of unlimited depth, or with maps.
+    ``above``: the types that contain it. Raises TypeError for types of unlimited depth, or with maps.
     """
-    return _compiled(descriptor, ())
-
-
-def _compiled(descriptor: Descriptor, above: tuple[str, ...]) -> Check | None:
-    """Compile the checker of a type of message. ``above``: the types that contain it."""
     if descriptor.full_name in above:
         raise TypeError(f"{descriptor.full_name} contains itself: a request must have a bounded depth")
-    path = (*above, descriptor.full_name)
-    checks = {field: check for field in descriptor.fields if (check := _field_check(field, path)) is not None}
-    if not checks:
-        return None
-    values = tuple((field.name, check) for field, check in checks.items() if not field.has_presence)
-    present = tuple((field.name, check) for field, check in checks.items() if field.has_presence)
+    types = (*above, descriptor.full_name)
+    checks = {field: check for field in descriptor.fields if (check := _field_check(field, types)) is not None}
 
-    def check_message(message: Message) -> bool:
-        for name, check in values:
-            if not check(getattr(message, name)):
-                return False
-        for name, check in present:  # noqa: SIM110 - twice as fast as all() over a generator
-            if message.HasField(name) and not check(getattr(message, name)):
-                return False
-        return True
+    def check_message(message: Message, path: str) -> list[Violation]:
+        found = []
+        for field, value in message.ListFields():
+            if field in checks:
+                found += checks[field](value, f"{path}.{field.name}" if path else field.name)
+        return found
 
-    return check_message
+    return check_message if checks else None
 
 
 def _field_check(field: FieldDescriptor, above: tuple[str, ...]) -> Check | None:
     """Return the check of a field, or None if the rules of the contract suffice."""
-    one = _value_check(field, above)
-    if not field.is_repeated:
-        return one
+    check = None if in_columns(field) else _value_check(field, above)
     if field.message_type is not None and field.message_type.GetOptions().map_entry:
         raise TypeError(f"{field.full_name} is a map: a request must not hold one")
-    most = _most_items(field)
-    if in_columns(field):
-        return lambda values: len(values) <= most
-    if one is None:
-        return None
-    return lambda values: len(values) <= most and all(map(one, values))
+    return partial(_check_list, _most_items(field), check) if field.is_repeated else check
 
 
 def _value_check(field: FieldDescriptor, above: tuple[str, ...]) -> Check | None:
     """Return the check of a single value of a field."""
     if field.message_type is not None:
         name = field.message_type.full_name
-        return _is_time if name == _TIME else _is_span if name == _SPAN else _compiled(field.message_type, above)
+        return _check_time if name == _TIME else _check_span if name == _SPAN else checker(field.message_type, above)
     rules = item_rules(field)
     if field.type == FieldDescriptor.TYPE_STRING:
         if rules is not None and rules.string.pattern in PATTERNS:
             return None  # the pattern allows only letters, digits and a few marks
-        if field.name in FILES:
-            return lambda text: is_clean_multiline(text.removeprefix(BYTE_ORDER_MARK))
-        return is_clean_multiline if field.name in MULTILINE else is_clean
+        return partial(_check_text, field.name)
     if field.type not in _FLOATS or (rules is not None and rules.double.finite):
         return None
-    return isfinite
+    return lambda number, path: [] if isfinite(number) else [(path, "must be a finite number")]
 
 
-def _is_time(time: Timestamp) -> bool:
-    return bool(0 <= time.nanos < NANOS and EARLIEST_S <= time.seconds <= LATEST_S)
+def _check_list(most: int, check: Check | None, values: Sequence[Any], path: str) -> list[Violation]:
+    if len(values) > most:
+        return [(path, f"must hold at most {most} items, not {len(values)}")]
+    if check is None:
+        return []
+    return [violation for index, value in enumerate(values) for violation in check(value, f"{path}[{index}]")]
 
 
-def _is_span(span: Duration) -> bool:
-    seconds, nanos = span.seconds, span.nanos
-    return bool(
-        -NANOS < nanos < NANOS
-        and -LONGEST_S <= seconds <= LONGEST_S
-        and (nanos >= 0 if seconds > 0 else nanos <= 0 or not seconds)
-    )
+def _check_text(name: str, text: str, path: str) -> list[Violation]:
+    violation = text_violation(text.removeprefix(BYTE_ORDER_MARK) if name in FILES else text, name in MULTILINE)
+    return [(path, violation)] if violation else []
+
+
+def _check_time(time: Timestamp, path: str) -> list[Violation]:
+    if 0 <= time.nanos < NANOS and EARLIEST_S <= time.seconds <= LATEST_S:
+        return []
+    return [(path, "must be in the years 1 to 9999, with nanos from 0 to 999,999,999")]
+
+
+def _check_span(span: Duration, path: str) -> list[Violation]:
+    if abs(span.nanos) < NANOS and abs(span.seconds) <= LONGEST_S and span.seconds * span.nanos >= 0:
+        return []
+    return [(path, "must be at most 10,000 years, with nanos below a second and of the same sign as seconds")]
 
 
 def _most_items(field: FieldDescriptor) -> int:
@@ -170,32 +160,3 @@ def item_rules(field: FieldDescriptor) -> Any:
     """Return the contract's rules of a value, or of each item of a list, or None."""
     rules = rules_of(field)
     return rules.repeated.items if rules is not None and field.is_repeated else rules
-
-
-def _message_violations(message: Message, prefix: str) -> Iterator[Violation]:
-    for field, value in message.ListFields():
-        path = f"{prefix}{field.name}"
-        if not field.is_repeated:
-            yield from _value_violations(field, value, path)
-        elif len(value) > (most := _most_items(field)):
-            yield path, f"must hold at most {most} items, not {len(value)}"
-        elif not in_columns(field):
-            for index, one in enumerate(value):
-                yield from _value_violations(field, one, f"{path}[{index}]")
-
-
-def _value_violations(field: FieldDescriptor, value: Any, path: str) -> Iterator[Violation]:
-    if isinstance(value, Timestamp):
-        if not _is_time(value):
-            yield path, "must be in the years 1 to 9999, with nanos from 0 to 999,999,999"
-    elif isinstance(value, Duration):
-        if not _is_span(value):
-            yield path, "must be at most 10,000 years, with nanos below a second and of the same sign as seconds"
-    elif isinstance(value, Message):
-        yield from _message_violations(value, f"{path}.")
-    elif isinstance(value, str):
-        text = value.removeprefix(BYTE_ORDER_MARK) if field.name in FILES else value
-        if violation := text_violation(text, field.name in MULTILINE):
-            yield path, violation
-    elif isinstance(value, float) and not isfinite(value):
-        yield path, "must be a finite number"

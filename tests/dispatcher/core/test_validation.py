@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.validation import rules, violations_of
 from dispatcher.core.validation.structure import FILES, MULTILINE, PATTERNS, checker, item_rules, rules_of
-from geo.zones.documents import BYTE_ORDER_MARK, is_clean, is_clean_multiline, text_violation
+from geo.zones.documents import BYTE_ORDER_MARK, text_violation
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -307,23 +307,21 @@ def _fill(message: Message, data: Any, depth: int) -> None:
 
 
 @given(text=st.text(max_size=30))
-def test_the_fast_check_of_texts_agrees_with_the_slow_one(text) -> None:
-    assert is_clean(text) == (text_violation(text) == "")
-    assert is_clean_multiline(text) == (text_violation(text, multiline=True) == "")
-    assert is_clean_multiline(text) or not is_clean(text)
+def test_a_text_that_is_valid_as_one_line_is_valid_as_several(text) -> None:
+    assert text_violation(text) or not text_violation(text, multiline=True)
 
 
 @pytest.mark.parametrize(
     "text", ["Åse", "Łódź, ul. Żółta 5", "نیم‌فاصله", "👨‍👩‍👧", "東京都", "e\u0301", "שלום\u200f", "a\u00a0b"]
 )
 def test_ordinary_texts_are_clean(text) -> None:
-    assert is_clean(text)
-    assert is_clean_multiline(f"{text}\n\t{text}\r\n")
+    assert not text_violation(text)
+    assert not text_violation(f"{text}\n\t{text}\r\n", multiline=True)
 
 
 @pytest.mark.parametrize("place", ["\ud800", "a\udfff", "\udc80\ud800"])
 def test_lone_surrogates_are_not_clean(place) -> None:
-    assert not is_clean(place)
+    assert text_violation(place)
     assert "U+D" in text_violation(place, multiline=True)
 
 
