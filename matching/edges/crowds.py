@@ -8,8 +8,7 @@ nearer couriers may be free.
 from __future__ import annotations
 
 import numpy as np
-from scipy.sparse import csr_array
-from scipy.sparse.csgraph import breadth_first_order
+import scipy
 
 from geo.units import Ints
 from matching.deterministic_time import MICRO
@@ -164,9 +163,13 @@ class Crowds:
         is_matched = next_job != MISSING
         # An extra node has an arc to every unmatched job, so that one search starts from all of them.
         start, end = np.r_[job[is_matched], np.full(unmatched.size, count)], np.r_[next_job[is_matched], unmatched]
-        reached[breadth_first_order(_graph(start, end, (count + 1,) * 2), count, return_predecessors=False)] = True
+        reached[
+            scipy.sparse.csgraph.breadth_first_order(
+                _graph(start, end, (count + 1,) * 2), count, return_predecessors=False
+            )
+        ] = True
         return reached[:count], not (reached[job] & ~is_matched).any()
 
 
-def _graph(rows: Ints, columns: Ints, shape: tuple[int, int]) -> csr_array:
-    return csr_array((np.ones(rows.size, np.int8), (rows, columns)), shape=shape)
+def _graph(rows: Ints, columns: Ints, shape: tuple[int, int]) -> scipy.sparse.csr_array:
+    return scipy.sparse.csr_array((np.ones(rows.size, np.int8), (rows, columns)), shape=shape)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from math import ceil
 
 import numpy as np
-from scipy.spatial import cKDTree
+import scipy
 
 from geo.travel.roads.model import by_profile
 from geo.units import Ints
@@ -105,10 +105,10 @@ class CourierTree:
         members = np.flatnonzero(is_member[points.owner])
         classes = points.speed_class[points.owner[members]]
         # For each class: the owner of each point, the radius and the tree.
-        self._classes: list[tuple[Ints, float, cKDTree]] = []
+        self._classes: list[tuple[Ints, float, scipy.spatial.cKDTree]] = []
         for number in distinct(classes):
             places = members[classes == number]
-            tree = cKDTree(points.places[places], balanced_tree=False, compact_nodes=False)
+            tree = scipy.spatial.cKDTree(points.places[places], balanced_tree=False, compact_nodes=False)
             self._classes.append((points.owner[places], points.radius[number], tree))
 
     def query(self, jobs: Ints, count: int) -> Neighbours:

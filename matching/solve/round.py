@@ -8,8 +8,7 @@ from itertools import pairwise
 from time import perf_counter
 
 import numpy as np
-from scipy.sparse import csr_array
-from scipy.sparse.csgraph import connected_components
+import scipy
 
 from geo.units import Ints
 from matching.edges.costs import unmatched_cost
@@ -44,8 +43,8 @@ def components(candidates: Candidates, jobs: int, couriers: int) -> Ints:
     edge, slot = np.nonzero(used != MISSING)
     row, column = used[edge, slot], jobs + candidates.courier[edge]
     nodes = jobs + couriers
-    graph = csr_array((np.ones(row.size, np.int8), (row, column)), shape=(nodes, nodes))
-    _, labels = connected_components(graph, directed=False)
+    graph = scipy.sparse.csr_array((np.ones(row.size, np.int8), (row, column)), shape=(nodes, nodes))
+    _, labels = scipy.sparse.csgraph.connected_components(graph, directed=False)
     _, number = np.unique(labels[candidates.job], return_inverse=True)
     return number.reshape(-1).astype(np.int64)
 

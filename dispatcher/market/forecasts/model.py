@@ -12,7 +12,7 @@ from datetime import datetime, tzinfo
 from functools import lru_cache
 
 import numpy as np
-from scipy.special import gammaincc, gammaln, xlogy
+import scipy
 
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.market.state.demand import KEPT_HOURS, WEEK_HOURS, DemandHistory, Place, hour_number, hour_shift_us
@@ -123,7 +123,9 @@ def share_in_time(couriers: Floats, load: Floats, wait: float) -> Floats:
     ``load``: the mean number of busy couriers, below ``couriers``. ``wait``: in courier times of a job. Source: Gans,
     Koole and Mandelbaum, "Telephone call centers: tutorial, review, and research prospects", M&SOM 5 (2003).
     """
-    blocked = np.exp(xlogy(couriers, load) - load - gammaln(couriers + 1)) / gammaincc(couriers + 1, load)
+    blocked = np.exp(
+        scipy.special.xlogy(couriers, load) - load - scipy.special.gammaln(couriers + 1)
+    ) / scipy.special.gammaincc(couriers + 1, load)
     waits = couriers * blocked / (couriers - load * (1 - blocked))
     share: Floats = 1 - waits * np.exp((load - couriers) * wait)
     return share

@@ -9,7 +9,7 @@ from functools import cached_property
 from numbers import Integral
 
 import numpy as np
-from scipy.spatial import cKDTree
+import scipy
 
 from dispatcher.core.times import SECOND, span
 from dispatcher.money.surge import NO_SURGE_PERCENT
@@ -101,7 +101,7 @@ def _within_reach(problem: AdviceProblem, centres: Floats, reach_us: int) -> tup
     Only the NEAREST_CELLS of each courier count.
     """
     travel, here = problem._travel, problem.positions
-    tree = cKDTree(travel.embed(centres[:, 0], centres[:, 1]))
+    tree = scipy.spatial.cKDTree(travel.embed(centres[:, 0], centres[:, 1]))
     radius = travel.radius(reach_us / SECOND / problem._paces.min(), problem.time.timestamp())
     nearest = [*range(1, min(NEAREST_CELLS, len(centres)) + 1)]
     _, near = tree.query(travel.embed(here[:, 0], here[:, 1]), k=nearest, distance_upper_bound=radius)

@@ -7,11 +7,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
+import scipy
 import shapely
 from numpy.typing import NDArray
-from scipy.sparse import csr_array
-from scipy.sparse.csgraph import dijkstra
-from scipy.spatial import cKDTree
 
 from geo.travel.models import EARTH_RADIUS_M, PROFILE_MPS, Profile, great_circle_m
 from geo.travel.roads.files import CellTable, RoadsError
@@ -157,10 +155,14 @@ def _nearest_cells(points: _Points, centres: Floats) -> tuple[Floats, Ints]:
     """
     places, (here, there) = on_sphere(*points.positions.T), np.unique(points.links, axis=0).T
     lengths = np.linalg.norm(places[here] - places[there], axis=1)
-    graph = csr_array((lengths, (here.astype(np.int32), there.astype(np.int32))), shape=(len(places), len(places)))
+    graph = scipy.sparse.csr_array(
+        (lengths, (here.astype(np.int32), there.astype(np.int32))), shape=(len(places), len(places))
+    )
     in_the_open = np.flatnonzero(points.is_open)
-    starts = in_the_open[cKDTree(places[in_the_open]).query(on_sphere(*centres.T))[1]]
-    _, _, start = dijkstra(graph, directed=False, indices=np.unique(starts), return_predecessors=True, min_only=True)
+    starts = in_the_open[scipy.spatial.cKDTree(places[in_the_open]).query(on_sphere(*centres.T))[1]]
+    _, _, start = scipy.sparse.csgraph.dijkstra(
+        graph, directed=False, indices=np.unique(starts), return_predecessors=True, min_only=True
+    )
     cell_at = np.zeros(len(places), np.int64)
     cell_at[starts] = np.arange(len(centres))
     reached = points.is_open & (start >= 0)
@@ -192,7 +194,7 @@ def _parts(routes: Routes) -> Ints:
         members, larger = label == first, part != NO_PART
         is_small = members.sum() < FRAGMENT_SHARE * sizes.max()
         if linked[first, larger].any() or (
-            is_small and np.min(cKDTree(places[larger]).query(places[members])[0]) <= NEAR_M
+            is_small and np.min(scipy.spatial.cKDTree(places[larger]).query(places[members])[0]) <= NEAR_M
         ):
             continue
         part[members] = part.max() + 1
@@ -221,7 +223,7 @@ def _detours_and_paces(
     np.fill_diagonal(detour_m, 0.0)
     is_near = (straight_m <= 3 * SMOOTHING * cell_m) & (detour_m + detour_m.T <= 2 * cell_m)
     weights = np.where(is_near, np.exp(-((straight_m / (SMOOTHING * cell_m)) ** 2) / 2), 0.0)
-    mixing = csr_array(weights / weights.sum(axis=1, keepdims=True))
+    mixing = scipy.sparse.csr_array(weights / weights.sum(axis=1, keepdims=True))
 
     def smoothed(values: Floats) -> Floats:
         mean: Floats = mixing @ np.nan_to_num(values) @ mixing.T
@@ -242,7 +244,7 @@ def _raster(positions: Floats, cell: Ints) -> tuple[NDArray[np.uint16], Floats, 
     """Return ``raster``, ``row_edges`` and ``column_edges``. Each pixel gets the cell of the nearest point."""
     rows, columns = map(_pixels, positions.T, SMALLEST_PIXEL_M / _degree_m(positions))
     # An exact search in a balanced tree is many times slower for pixels that lie far from all streets.
-    tree = cKDTree(on_sphere(*positions.T), balanced_tree=False, compact_nodes=False)
+    tree = scipy.spatial.cKDTree(on_sphere(*positions.T), balanced_tree=False, compact_nodes=False)
     _, nearest = tree.query(on_sphere(*np.meshgrid(rows, columns, indexing="ij")), eps=0.1)
     return cell[nearest].astype(np.uint16), (rows[1:] + rows[:-1]) / 2, (columns[1:] + columns[:-1]) / 2
 

@@ -11,7 +11,7 @@ from math import ceil
 from pathlib import Path
 
 import numpy as np
-from scipy.spatial import cKDTree
+import scipy
 
 from geo.travel.models import Profile, StraightLine, great_circle_m, one_great_circle_m
 from geo.travel.roads.files import CellTable, load_tables
@@ -31,7 +31,7 @@ class _Lookup:
     def __init__(self, table: CellTable) -> None:
         self.table = table
         self._row_edges, self._column_edges = table.row_edges.tolist(), table.column_edges.tolist()
-        self.centres = cKDTree(on_sphere(*table.centres.T))
+        self.centres = scipy.spatial.cKDTree(on_sphere(*table.centres.T))
 
     def between(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> tuple[Floats, Floats]:
         """Return the detours and the paces between points."""

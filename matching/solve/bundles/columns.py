@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import highspy
 import numpy as np
-from scipy.sparse import csc_array
+import scipy
 
 from geo.units import Floats, Ints
 from matching.edges.routes import pad_jobs
@@ -36,12 +36,12 @@ class Columns(Columnar):
         np.maximum.at(best, self.courier, value)
         return best
 
-    def rows(self, jobs: int, couriers: int) -> csc_array:
+    def rows(self, jobs: int, couriers: int) -> scipy.sparse.csc_array:
         """Return the incidence matrix, shape (jobs + couriers, E): 1 for each job and the courier of each column."""
         row = np.column_stack([self.jobs, jobs + self.courier])
         has_row = row != MISSING
         starts = np.concatenate([[0], np.cumsum(has_row.sum(axis=1))])
-        return csc_array((np.ones(starts[-1]), row[has_row], starts), shape=(jobs + couriers, len(self)))
+        return scipy.sparse.csc_array((np.ones(starts[-1]), row[has_row], starts), shape=(jobs + couriers, len(self)))
 
 
 def columns_of(jobs: Ints, courier: Ints, cost: Ints, unmatched: Ints, width: int) -> Columns:

@@ -11,8 +11,7 @@ from dataclasses import dataclass
 from itertools import combinations
 
 import numpy as np
-from scipy.sparse import csr_array, vstack
-from scipy.sparse.csgraph import connected_components
+import scipy
 
 from geo.units import Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -37,10 +36,10 @@ class Cuts:
     ``sets`` (K, jobs): 1 for the jobs of each cut. ``sixths`` (K,): the factors.
     """
 
-    sets: csr_array
+    sets: scipy.sparse.csr_array
     sixths: Ints
 
-    def rows(self, jobs_of_columns: csr_array) -> csr_array:
+    def rows(self, jobs_of_columns: scipy.sparse.csr_array) -> scipy.sparse.csr_array:
         """Return the left sides, shape (K, E). ``jobs_of_columns`` (jobs, E): 1 for the jobs of each column."""
         return _rounded_down(self.sets @ jobs_of_columns, self.sixths)
 
@@ -49,7 +48,7 @@ class Cuts:
         return np.diff(self.sets.indptr) * self.sixths // SIXTHS
 
 
-def _rounded_down(counts: csr_array, sixths: Ints) -> csr_array:
+def _rounded_down(counts: scipy.sparse.csr_array, sixths: Ints) -> scipy.sparse.csr_array:
     """Return each row of whole ``counts`` (K, E) times its factor, rounded down."""
     rows = counts.copy()
     rows.data = np.floor(rows.data * np.repeat(sixths, np.diff(rows.indptr)) / SIXTHS)
@@ -76,7 +75,7 @@ def violated_cuts(members: Ints, share: Floats, jobs: int, budget: Deterministic
     known = place[job] != MISSING
     takes[column[known], place[job[known]]] = 1.0
     # Not a product by BLAS, whose last digit depends on the processor.
-    pairs = np.asarray(csr_array(takes.T * share[fractional]) @ takes)
+    pairs = np.asarray(scipy.sparse.csr_array(takes.T * share[fractional]) @ takes)
     of_two = pairs[:, :, None] + pairs[:, None, :] + pairs[None, :, :]
     # A column that takes all three jobs is in each of the three pairs, but counts once.
     value = of_two - 2 * _share_of_triples(np.append(place, MISSING)[members[fractional]], share[fractional], used.size)
@@ -89,7 +88,7 @@ def violated_cuts(members: Ints, share: Floats, jobs: int, budget: Deterministic
         return None
     triples = used[np.stack(np.unravel_index(worst, violation.shape), axis=-1)]
     entries = np.ones(triples.size), (np.repeat(np.arange(worst.size), 3), triples.ravel())
-    return Cuts(csr_array(entries, shape=(worst.size, jobs)), np.full(worst.size, SIXTHS // 2))
+    return Cuts(scipy.sparse.csr_array(entries, shape=(worst.size, jobs)), np.full(worst.size, SIXTHS // 2))
 
 
 def _share_of_triples(members: Ints, share: Floats, jobs: int) -> Floats:
@@ -130,11 +129,11 @@ def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, budget: Deter
     budget.count(CLUSTER_SEARCH_WORK + COLUMN_WORK * fractional.size)
     members, share = members[fractional], share[fractional]
     column, slot = np.nonzero(members != MISSING)
-    takes = csr_array((np.ones(column.size), (members[column, slot], column)), shape=(jobs, share.size))
-    links: csr_array = csr_array(takes.multiply(share)) @ takes.T
+    takes = scipy.sparse.csr_array((np.ones(column.size), (members[column, slot], column)), shape=(jobs, share.size))
+    links: scipy.sparse.csr_array = scipy.sparse.csr_array(takes.multiply(share)) @ takes.T
     links.setdiag(0)
     links.eliminate_zeros()
-    sets = vstack([_triples(links), _clusters(links)], format="csr")
+    sets = scipy.sparse.vstack([_triples(links), _clusters(links)], format="csr")
     common, size = sets @ takes, np.diff(sets.indptr)
     limit = FACTORS[:, None] * size // SIXTHS
     used = np.stack([_rounded_down(common, np.full(size.size, factor)) @ share for factor in FACTORS])
@@ -143,7 +142,7 @@ def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, budget: Deter
     return Cuts(sets[chosen], FACTORS[violation.argmax(axis=0)[chosen]]) if chosen.size else None
 
 
-def _triples(links: csr_array) -> csr_array:
+def _triples(links: scipy.sparse.csr_array) -> scipy.sparse.csr_array:
     """Return each job with any two jobs that it has strong links to, as rows of shape (jobs,)."""
     job = np.repeat(np.arange(links.shape[0]), np.diff(links.indptr))
     later = links.indptr[job + 1] - np.arange(job.size) - 1
@@ -152,21 +151,25 @@ def _triples(links: csr_array) -> csr_array:
     is_strong = links.data[first] + links.data[second] > TRIPLE_LINKS
     triples = np.column_stack([job[first], links.indices[first], links.indices[second]])[is_strong]
     starts = np.arange(0, triples.size + 1, 3)
-    return csr_array((np.ones(triples.size), triples.ravel(), starts), shape=(len(triples), links.shape[0]))
+    return scipy.sparse.csr_array(
+        (np.ones(triples.size), triples.ravel(), starts), shape=(len(triples), links.shape[0])
+    )
 
 
-def _clusters(links: csr_array) -> csr_array:
+def _clusters(links: scipy.sparse.csr_array) -> scipy.sparse.csr_array:
     """Return the connected sets of more than three jobs for each of LINKS, as rows of shape (jobs,)."""
     jobs, pairs = links.shape[0], links.tocoo()
     # One graph with a copy of the jobs for each of LINKS.
     copy, link = np.nonzero(pairs.data > np.array(LINKS)[:, None])
     ends, nodes = (copy * jobs + pairs.row[link], copy * jobs + pairs.col[link]), len(LINKS) * jobs
-    _, cluster = connected_components(csr_array((np.ones(link.size), ends), shape=(nodes, nodes)), directed=False)
-    sets = csr_array((np.ones(nodes), (cluster, np.arange(nodes) % jobs)))
+    _, cluster = scipy.sparse.csgraph.connected_components(
+        scipy.sparse.csr_array((np.ones(link.size), ends), shape=(nodes, nodes)), directed=False
+    )
+    sets = scipy.sparse.csr_array((np.ones(nodes), (cluster, np.arange(nodes) % jobs)))
     return sets[np.flatnonzero(np.diff(sets.indptr) > 3)]
 
 
-def _spread_out(sets: csr_array, violation: Floats) -> Ints:
+def _spread_out(sets: scipy.sparse.csr_array, violation: Floats) -> Ints:
     """Return the most violated sets, without repetitions and without many sets of the same jobs."""
     violated = np.flatnonzero(violation > LEAST_VIOLATION)
     cuts_of = [0] * sets.shape[1]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from scipy.sparse import csr_array
+import scipy
 
 from geo.units import Floats, Ints
 from matching.deterministic_time import MICRO
@@ -43,7 +43,7 @@ class SingleJobs:
         order = np.lexsort((courier, job))
         self._keys = job[order] * self._shape[1] + courier[order]
         self._cost = cost[order]
-        self._can_take = csr_array((np.ones(job.size, np.int8), (job, courier)), shape=self._shape)
+        self._can_take = scipy.sparse.csr_array((np.ones(job.size, np.int8), (job, courier)), shape=self._shape)
 
     def couriers_for(self, bundles: Ints) -> tuple[Ints, Ints]:
         """Return pairs (row of the bundle, courier), by row, of couriers who can take each job of the bundle."""

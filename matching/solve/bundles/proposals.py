@@ -9,7 +9,7 @@ prices; see ``pairs.add_by_estimated_prices``.
 from __future__ import annotations
 
 import numpy as np
-from scipy.spatial import cKDTree
+import scipy
 
 from geo.units import Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -77,12 +77,12 @@ def _with_near_pickups(problem: Problem) -> Ints:
     pickups = travel.embed(jobs.latitude, jobs.longitude)
     radius = travel.radius(problem.sharing.pickup_spread_s, problem.at_s)
     # The neighbours of a job include the job itself. Missing neighbours have the index ``count``.
-    near = np.asarray(cKDTree(pickups).query(pickups, CROWD + 1, distance_upper_bound=radius)[1])
+    near = np.asarray(scipy.spatial.cKDTree(pickups).query(pickups, CROWD + 1, distance_upper_bound=radius)[1])
     crowded = np.flatnonzero(near[:, -1] < count)
     if crowded.size:
         metres_of_ready = jobs.ready_in_s * travel.radius(1.0, problem.at_s)
         trips = np.column_stack([pickups, travel.embed(jobs.to_latitude, jobs.to_longitude), metres_of_ready])
-        _, similar = cKDTree(trips).query(trips[crowded], CROWD + 1)
+        _, similar = scipy.spatial.cKDTree(trips).query(trips[crowded], CROWD + 1)
         is_near = np.linalg.norm(pickups[similar] - pickups[crowded, None], axis=-1) <= radius
         near[crowded] = np.where(is_near, similar, count)
     near[(near == count) | (near == np.arange(count)[:, None])] = MISSING

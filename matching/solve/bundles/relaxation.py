@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import highspy
 import numpy as np
-from scipy.sparse import csc_array, csr_array, eye_array, vstack
+import scipy
 
 from geo.units import Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -85,19 +85,19 @@ class Relaxation:
         # The columns that the solver has, in the solver's order, after its slack columns.
         self._in_solver = np.zeros(0, np.int64)
         self._forbidden = np.zeros(0, np.int64)
-        self._rows: csr_array | None = None
+        self._rows: scipy.sparse.csr_array | None = None
         # The optimum over all columns, or None after a change of the problem.
         self._optimum: Relaxed | None = None
         self._solver = Highs(presolve="off")
         self._estimate = np.zeros(0)
-        self._add_rows(csr_array((jobs + couriers, 0)), self.limits, are_equations=self.is_large)
+        self._add_rows(scipy.sparse.csr_array((jobs + couriers, 0)), self.limits, are_equations=self.is_large)
         if self.is_large:
             smoothing = Smoothing(columns, jobs, couriers, budget)
             if price is not None:
                 smoothing.price = price
             smoothing.descend(WIDTHS if price is None else LAST_WIDTHS, budget.part(ESTIMATE_SHARE))
             self._estimate = smoothing.feasible_prices()
-            self._add_variables(eye_array(jobs + couriers, format="csc"), self._estimate)
+            self._add_variables(scipy.sparse.eye_array(jobs + couriers, format="csc"), self._estimate)
             reduced_cost = self.rows().T @ self._estimate - columns.saved
             self._add_to_solver(np.argsort(reduced_cost, kind="stable")[: FIRST_COLUMNS_PER_JOB * jobs])
         else:
@@ -152,18 +152,20 @@ class Relaxation:
         if cuts is None:
             return False
         rows = cuts.rows(self.rows()[: self._jobs])
-        self._rows, self._optimum = vstack([self.rows(), rows], format="csr"), None
+        self._rows, self._optimum = scipy.sparse.vstack([self.rows(), rows], format="csr"), None
         self._cuts.append(cuts)
         self.limits = np.concatenate([self.limits, cuts.limits()])
         self._add_rows(rows[:, self._in_solver], cuts.limits().astype(np.float64))
         self.budget.count(2 * MATRIX_WORK + MATRIX_ENTRY_WORK * self.rows().nnz)
         return True
 
-    def rows(self) -> csr_array:
+    def rows(self) -> scipy.sparse.csr_array:
         """Return the matrix of constraints, shape (rows, columns): jobs, couriers, and all cuts so far."""
         if self._rows is None:
             partition = self.columns.rows(self._jobs, self._couriers).tocsr()
-            self._rows = vstack([partition, *(cuts.rows(partition[: self._jobs]) for cuts in self._cuts)], format="csr")
+            self._rows = scipy.sparse.vstack(
+                [partition, *(cuts.rows(partition[: self._jobs]) for cuts in self._cuts)], format="csr"
+            )
             self.budget.count(MATRIX_WORK + 4 * MATRIX_ENTRY_WORK * self._rows.nnz)
         return self._rows
 
@@ -241,7 +243,7 @@ class Relaxation:
         self._in_solver = np.concatenate([self._in_solver, columns])
         self.budget.count(MATRIX_WORK + MATRIX_ENTRY_WORK * self.rows().nnz)
 
-    def _add_variables(self, new: csc_array, cost: Floats) -> None:
+    def _add_variables(self, new: scipy.sparse.csc_array, cost: Floats) -> None:
         """Give the solver new variables with their costs."""
         self._solver.addCols(
             cost.size,
@@ -254,7 +256,7 @@ class Relaxation:
             new.data,
         )
 
-    def _add_rows(self, rows: csr_array, limits: Floats, *, are_equations: bool = False) -> None:
+    def _add_rows(self, rows: scipy.sparse.csr_array, limits: Floats, *, are_equations: bool = False) -> None:
         """Add constraints to the solver. ``rows`` has the columns that the solver has, without its slack columns."""
         self._solver.addRows(
             limits.size,

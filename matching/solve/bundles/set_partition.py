@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import highspy
 import numpy as np
-from scipy.sparse import csr_array
+import scipy
 
 from geo.units import Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -46,7 +46,7 @@ FIXED, NEIGHBOURS, NEIGHBOURHOOD_SHARE = 0.999, 400, 0.7
 class Constraints(NamedTuple):
     """The chosen columns of ``rows`` (R, E) may sum to at most ``limits`` (R,)."""
 
-    rows: csr_array
+    rows: scipy.sparse.csr_array
     limits: Floats
 
 

@@ -11,7 +11,7 @@ The shares are polynomials, because processors differ in the last digit of an ex
 from __future__ import annotations
 
 import numpy as np
-from scipy.sparse import csr_array
+import scipy
 
 from geo.units import Floats
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -86,7 +86,7 @@ class Smoothing:
         return np.concatenate([self.price[: self._jobs], courier_price])
 
 
-def _descend(matrix: csr_array, saved: Floats, price: Floats, width: float, steps: int) -> Floats:
+def _descend(matrix: scipy.sparse.csr_array, saved: Floats, price: Floats, width: float, steps: int) -> Floats:
     """Return the prices after some steps. ``matrix`` (E, jobs + couriers): the rows of each column."""
     by_row, scale = matrix.T, 1 / (POWER * width)
     unpriced, last_step = 1 + saved * scale, np.zeros_like(price)

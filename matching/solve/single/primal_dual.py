@@ -14,8 +14,7 @@ grows only with the logarithm of the size. In a crowd, many paths end at the sam
 from __future__ import annotations
 
 import numpy as np
-from scipy.sparse import csr_array
-from scipy.sparse.csgraph import breadth_first_order, dijkstra
+import scipy
 
 from geo.units import Floats, Ints
 from matching.edges.maximum_matching import maximum_flow
@@ -113,8 +112,10 @@ class _Matching:
         np.minimum.at(one_step, self._job[direct], self._slack[direct])
         arcs_of_node = np.concatenate([[0], self._degree, np.zeros(node.size, np.int64), [node.size]])
         lengths, heads = np.concatenate([self._slack, one_step]), np.concatenate([node[self._job], node])
-        graph = csr_array((lengths, heads, arcs_of_node.cumsum(dtype=np.int32)), shape=(self._sink, self._sink))
-        distance = dijkstra(graph, indices=[self._source])[0]
+        graph = scipy.sparse.csr_array(
+            (lengths, heads, arcs_of_node.cumsum(dtype=np.int32)), shape=(self._sink, self._sink)
+        )
+        distance = scipy.sparse.csgraph.dijkstra(graph, indices=[self._source])[0]
         rise_of_job = distance[node]
         self._slack += np.repeat(np.where(is_free, 0.0, distance[: self._couriers]), self._degree)
         self._slack -= rise_of_job[self._job]
@@ -123,7 +124,7 @@ class _Matching:
 
 def _by_courier(courier: Ints) -> Ints:
     """Return the indices that sort the edges by courier. SciPy's transposition does this in linear time."""
-    one_in_each_row = csr_array((np.ones(courier.size, bool), courier, np.arange(courier.size + 1)))
+    one_in_each_row = scipy.sparse.csr_array((np.ones(courier.size, bool), courier, np.arange(courier.size + 1)))
     return one_in_each_row.tocsc().indices.astype(np.int64)
 
 
@@ -132,8 +133,8 @@ def _flow_where_reachable(tails: Ints, heads: Ints, source: int, sink: int) -> B
 
     The solver gets only the nodes that the source can reach. In later phases, these are few.
     """
-    graph = csr_array((np.ones(tails.size), (tails, heads)), shape=(sink + 1, sink + 1))
-    reached = breadth_first_order(graph, source, return_predecessors=False)
+    graph = scipy.sparse.csr_array((np.ones(tails.size), (tails, heads)), shape=(sink + 1, sink + 1))
+    reached = scipy.sparse.csgraph.breadth_first_order(graph, source, return_predecessors=False)
     number = np.full(sink + 1, MISSING)
     number[reached] = np.arange(reached.size)
     used = np.flatnonzero(number[tails] != MISSING)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Future, ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
 from queue import SimpleQueue
 from threading import Lock
 from time import monotonic, perf_counter
@@ -215,6 +216,9 @@ def _solver_of(matcher: str) -> Callable[[Problem, str], Assignment]:
 def _warm_up(matchers: tuple[str, ...]) -> int:
     """Import the solver and the matchers, so that the first round does not wait for them. Return the process id."""
     solver()
+    # SciPy imports its parts on their first use, so that the server starts without them.
+    import_module("scipy.sparse.csgraph")
+    import_module("scipy.spatial")
     for matcher in matchers:
         _solver_of(matcher)
     return os.getpid()

@@ -77,10 +77,10 @@ def test_a_light_command_imports_none_of_the_heavy_libraries(command: str, tmp_p
         }
 
 
-def test_a_server_does_not_import_the_libraries_that_write_documents() -> None:
+def test_a_server_does_not_import_the_libraries_that_write_documents_or_solve_rounds() -> None:
     ended = python("import sys, services.server, services.cluster.worker; print(*sys.modules)")
     assert ended.returncode == 0, ended.stderr
-    assert {"reportlab", "jinja2"}.isdisjoint(ended.stdout.split())
+    assert {"reportlab", "jinja2", "ortools", "scipy.sparse", "scipy.special"}.isdisjoint(ended.stdout.split())
 
 
 def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_it() -> None:
