@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -41,11 +42,12 @@ def count_time_of(records: Records, courier_ids: Iterable[str], now_us: int) -> 
 def end_hours(records: Records, now_us: int) -> None:
     """Add the hours that ended before ``now_us``: the first one, and further ones while couriers are online."""
     work = records.work
-    running = bool(work.hour_end_us)
-    while running and now_us >= work.hour_end_us:
+    if 0 < work.hour_end_us <= now_us:
         count_all_time(records, work.hour_end_us)
         work.end_hour(records.couriers.values())
-        running = bool(records.online)
+        if records.online and now_us >= work.hour_end_us:
+            work.end_quiet_hours(Counter(records.couriers[courier_id].phase for courier_id in records.online), now_us)
+            count_all_time(records, work.hour_start_us)
     if now_us >= work.hour_end_us:
         work.begin_hour(now_us)
 

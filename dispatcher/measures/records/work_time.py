@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from zoneinfo import ZoneInfo
 
@@ -54,6 +54,16 @@ class WorkTime:
             self.by_hour_us[hour * 4 + phase] += phases_us[phase] - self.at_hour_start_us[phase]
         self.at_hour_start_us = phases_us
         self.begin_hour(self.hour_end_us)
+
+    def end_quiet_hours(self, online: Mapping[int, int], now_us: int) -> None:
+        """Add the hours without events that have ended by ``now_us``. ``online``: the number of couriers by phase."""
+        while now_us >= self.hour_end_us:
+            hour = hour_of_day(self.hour_start_us, ZoneInfo(self.time_zone))
+            for phase, couriers in online.items():
+                spent_us = couriers * (self.hour_end_us - self.hour_start_us)
+                self.by_hour_us[hour * 4 + phase] += spent_us
+                self.at_hour_start_us[phase] += spent_us
+            self.begin_hour(self.hour_end_us)
 
     def correct_hours(self, before: int, after: int | None, from_us: int, until_us: int) -> None:
         """Move time in past hours from one phase to another. ``after`` None: the courier was not online then."""

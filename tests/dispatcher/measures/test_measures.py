@@ -93,3 +93,17 @@ def test_a_quantile_is_the_upper_edge_of_its_bucket(share: float, edge: float) -
     for seconds in (1, 4, 6, 9, 9.5, 50):
         histogram.add(seconds)
     assert histogram.quantile(share) == edge
+
+
+def test_days_without_events_count_the_same_at_once_and_hour_by_hour() -> None:
+    bench, at_once, hourly = Bench(), Measures(), Measures()
+    for courier_id in ("bo", "cy"):
+        bench.online(courier_id, (40.75, -73.98))
+    for event in bench.log:
+        at_once.apply(event)
+        hourly.apply(event)
+    for _ in range(9 * 24):
+        hourly.bring_to(hourly.records.now_us + 3600 * SECOND)
+    at_once.bring_to(hourly.records.now_us)
+    assert sum(at_once.records.work.by_hour_us) > 2 * 8 * DAY_US
+    assert at_once.to_json() == hourly.to_json()
