@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import signal
 import sys
 from types import FrameType
@@ -10,6 +11,8 @@ from types import FrameType
 def main() -> None:
     # By default, SIGTERM ends a command without cleanup, and the servers that it started go on.
     signal.signal(signal.SIGTERM, exit_by_signal)
+    # Imports create many objects and no garbage. By default, Python would scan them again and again.
+    gc.set_threshold(10_000)
     try:
         from services.cli.main import app
 
