@@ -11,6 +11,7 @@ from typing import Any
 
 import asyncpg
 from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher.core.complete import complete
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -110,7 +111,7 @@ class MarketWorker:
         )
         by_class = {type(service): service for service in services}
         self._methods: Mapping[str, Callable[[Call[Any]], Any]] = {
-            **dict.fromkeys(_ORDINARY, partial(write, served)),
+            **{path: partial(write, GetMessageClass(METHODS[path].output_type), served) for path in _ORDINARY},
             **{path: getattr(by_class[one], python_name(METHODS[path])) for path, one in _WITH_FUNCTION.items()},
         }
         tracker = Tracker(served, host.courier_views)

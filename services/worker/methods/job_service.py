@@ -8,7 +8,6 @@ from math import ceil
 from typing import Any
 
 from dispatcher.core.errors import MarketUnavailable, NotFound
-from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log import lookups, proof_files
 from dispatcher.market import Market, queries
@@ -30,7 +29,7 @@ from services.worker.host.served_market import ServedMarket
 from services.worker.methods.addresses import Addresses
 from services.worker.methods.imports import Import
 from services.worker.methods.tracking import secret_of
-from services.worker.methods.writes import command_of
+from services.worker.methods.writes import write
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.page_tokens import page_by_sequence
 
@@ -233,16 +232,7 @@ class JobService:
 
     async def _job_after(self, call: Call[Any]) -> job_pb.Job:
         """Submit the request of a call, and return its job as it is right afterwards."""
-        command = command_of(self._served, call)
-
-        def view(market: Market) -> tuple[str, job_pb.Job | None]:
-            job_id = market.subject(command.identity) or ""
-            job = queries.jobs(market).get(job_id)
-            return job_id, job and copied(job)
-
-        job_id, job = await self._served.submit(command, view)
-        # After a repeated request, the job may no longer be in memory.
-        return job or await self._served.job(job_id)
+        return (await write(job_service_pb.GetJobResponse, self._served, call)).job
 
 
 def _parties(job: job_pb.Job) -> dict[str, str]:

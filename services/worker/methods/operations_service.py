@@ -85,7 +85,7 @@ class OperationsService:
 
     async def settle_account(self, call: Call[operations_pb.SettleAccountRequest]) -> Message:
         async with self._served.settlements:
-            return await write(self._served, call)
+            return await write(operations_pb.SettleAccountResponse, self._served, call)
 
     async def settle_month(self, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
         return await months.settle(self._served, call)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, NamedTuple
 
-from google.protobuf.descriptor import FieldDescriptor, MethodDescriptor
+from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
@@ -19,9 +19,10 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import TOKEN_BYTES, id_of_token
 from dispatcher.market import Market, queries
-from services.calls.call import Call
+from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
+from gig.v1.series_pb2 import CreateSeriesRequest
+from services.calls.call import Call, M
 from services.calls.caller import COURIER
-from services.calls.contract import METHODS
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 
@@ -51,6 +52,8 @@ RECORDS: Mapping[str, Record] = {
     "ClientLimitStatus": Record("client_id", lambda served, one: queries.client_limit_status(served.market, one)),
     "IntakePause": Record("zone", lambda served, zone: queries.pause_of(served.market, zone)),
 }
+# The requests that need an id for the job or series that they create.
+_CREATING = (PlaceJobRequest, QuoteJobRequest, CreateSeriesRequest)
 
 
 def is_ordinary(method: MethodDescriptor) -> bool:
@@ -74,20 +77,17 @@ def command_of(served: ServedMarket, call: Call[Any]) -> Command:
     caller = call.caller
     if caller.role == COURIER and hasattr(call.request, "courier_id"):
         served.positions.record_contact(call.request.courier_id)
-    return Command(
-        call.request, random_id(served.market_id), identity_of(call), caller.role, caller.person_id, served.positions
-    )
+    item_id = random_id(served.market_id) if isinstance(call.request, _CREATING) else ""
+    return Command(call.request, item_id, identity_of(call), caller.role, caller.person_id, served.positions)
 
 
-async def write(served: ServedMarket, call: Call[Any]) -> Message:
-    """Submit the request of a call, and return its response once the events are durable."""
-    command = command_of(served, call)
-    response_class, fields = _response_of(call.method)
-    response: Message = response_class()
+async def write(response_class: type[M], served: ServedMarket, call: Call[Any]) -> M:
+    """Submit the request of a call, and return a response with its records once the events are durable."""
+    command, response = command_of(served, call), response_class()
 
     def fill(market: Market) -> str:
         subject = market.subject(command.identity) or ""
-        for name, record in fields:
+        for name, record in _records_of(response.DESCRIPTOR):
             if record is None:
                 setattr(response, name, subject)
             elif (found := record.find(served, getattr(call.request, record.id_field, "") or subject)) is not None:
@@ -101,9 +101,6 @@ async def write(served: ServedMarket, call: Call[Any]) -> Message:
 
 
 @cache
-def _response_of(path: str) -> tuple[Any, list[tuple[str, Record | None]]]:
-    """Return the class of a method's response, and its fields with their records; None for an id."""
-    output = METHODS[path].output_type
-    return GetMessageClass(output), [
-        (field.name, RECORDS[field.message_type.name] if field.message_type else None) for field in output.fields
-    ]
+def _records_of(response: Descriptor) -> list[tuple[str, Record | None]]:
+    """Return the fields of a type of response with their records; None for an id."""
+    return [(field.name, RECORDS[field.message_type.name] if field.message_type else None) for field in response.fields]
