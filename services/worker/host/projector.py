@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 
 import asyncpg
@@ -15,13 +14,14 @@ from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import FROM_THE_END
 from services.runtime.logs import ABOUT_THE_DATABASE, redact_error
+from services.runtime.tasks import wait_for
 from services.worker.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent
 
 log = logging.getLogger(__name__)
 
 # Wall seconds for which events are collected before they are written together, unless a reader waits for them.
-COLLECT_S = 0.1
+COLLECT_S = 0.25
 RETRY_S = 1.0
 # The largest number of events in one transaction. Making their rows blocks the event loop.
 BATCH = 1_000
@@ -118,8 +118,7 @@ class Projector:
                 await self._catch_up(self._backlog)
             while True:
                 await self._wanted.wait()
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(self._awaited.wait(), COLLECT_S)
+                await wait_for(self._awaited, COLLECT_S)
                 self._wanted.clear()
                 self._awaited.clear()
                 waiting, self._waiting = self._waiting, []

@@ -157,7 +157,8 @@ class Loader:
         """Return the market of the latest snapshot. ``in_tables``: the last event in the tables."""
         market, saved_measures = await restore_latest(reader)
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
-        waiting_after = max(in_tables, market.sequence, last_sequence - MAX_WAITING)
+        # If the projector must replay some events anyway, it replays all of them, while the market serves.
+        waiting_after = in_tables if in_tables >= max(market.sequence, last_sequence - MAX_WAITING) else last_sequence
         copy = MarketCopy(market, measures, self.failures, waiting_after, max(last_sequence - EVENTS, 0))
         if market.sequence > copy.recent_after:
             async for event in _read_until(reader, copy.recent_after, market.sequence):
