@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from dispatcher.core.ids import keyed_hash, pack
@@ -125,7 +125,14 @@ class Command:
     @property
     def author(self) -> str:
         """Return the id of the person whom the request names as its author; empty if the market acts by itself."""
-        return next((getattr(self.request, name) for name in _AUTHORS if hasattr(self.request, name)), "")
+        return getattr(self.request, _author_field(self.request.__class__), "")
+
+
+@cache
+def _author_field(request: Any) -> str:
+    """Return the field that names the author in a class of requests, or an empty string."""
+    names = request.DESCRIPTOR.fields_by_name if hasattr(request, "DESCRIPTOR") else request.__dataclass_fields__
+    return next((name for name in _AUTHORS if name in names), "")
 
 
 # --- Requests that the server completes with its tables, files or secrets

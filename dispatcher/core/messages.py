@@ -36,17 +36,18 @@ def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
             yield from contained(getattr(record, name), kind)
 
 
-def contained_at(record: Any, kind: type[Record], prefix: str = "") -> Iterator[tuple[str, Record]]:
-    """Yield the messages of one type below a message, each after its path, such as ``spec.stops[0].place``."""
-    for name, is_repeated in fields_towards(descriptor_of(record), descriptor_of(kind).full_name):
-        value = getattr(record, name)
-        elements = enumerate(value) if is_repeated else [(None, value)] if record.HasField(name) else []
-        for index, element in elements:
-            path = f"{prefix}{name}" if index is None else f"{prefix}{name}[{index}]"
-            if isinstance(element, kind):
-                yield path, element
-            else:
-                yield from contained_at(element, kind, f"{path}.")
+def contained_at(record: Any, kind: type[Record], path: str = "") -> list[tuple[str, Record]]:
+    """Return the outermost messages of one type in a message, each after its path, such as ``spec.stops[0].place``."""
+    if type(record) is kind:
+        return [(path[1:], record)]
+    found = []
+    for name, is_repeated in fields_towards(record.DESCRIPTOR, kind.DESCRIPTOR.full_name):
+        if is_repeated:
+            for index, element in enumerate(getattr(record, name)):
+                found += contained_at(element, kind, f"{path}.{name}[{index}]")
+        elif record.HasField(name):
+            found += contained_at(getattr(record, name), kind, f"{path}.{name}")
+    return found
 
 
 @cache

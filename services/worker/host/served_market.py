@@ -202,9 +202,9 @@ class ServedMarket:
             raise NotFound("job", job_id)
         return job
 
-    async def _submit(self, view: Callable[[Market], T], command: Command) -> T:
+    def _submit(self, view: Callable[[Market], T], command: Command) -> Awaitable[T]:
         caller_id = "" if command.identity is None else command.identity.caller_id
-        return await self.routes.with_answers(partial(self._carry_out, command, view), caller_id)
+        return self.routes.with_answers(partial(self._carry_out, command, view), caller_id)
 
     async def _carry_out(self, command: Command, view: Callable[[Market], T], may_wait: bool) -> T:
         await self._readiness.confirm()
