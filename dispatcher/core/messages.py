@@ -23,24 +23,14 @@ def parts(record: Message) -> Iterator[Message]:
             yield from value if field.is_repeated else (value,)
 
 
-def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
-    """Yield the messages of one type that a message contains at any depth, itself included."""
-    descriptor = descriptor_of(record)
-    if descriptor.full_name == descriptor_of(kind).full_name:
-        yield record
-    for name, is_repeated in fields_towards(descriptor, descriptor_of(kind).full_name):
-        if is_repeated:
-            for element in getattr(record, name):
-                yield from contained(element, kind)
-        elif record.HasField(name):
-            yield from contained(getattr(record, name), kind)
+def contained(record: Any, kind: type[Record]) -> list[Record]:
+    """Return the messages of one type that a message contains at any depth, itself included."""
+    return [found for _path, found in contained_at(record, kind)]
 
 
 def contained_at(record: Any, kind: type[Record], path: str = "") -> list[tuple[str, Record]]:
-    """Return the outermost messages of one type in a message, each after its path, such as ``spec.stops[0].place``."""
-    if type(record) is kind:
-        return [(path[1:], record)]
-    found = []
+    """Return the messages of ``contained``, each after its path, such as ``spec.stops[0].place``."""
+    found = [(path[1:], record)] if record.DESCRIPTOR is kind.DESCRIPTOR else []
     for name, is_repeated in fields_towards(record.DESCRIPTOR, kind.DESCRIPTOR.full_name):
         if is_repeated:
             for index, element in enumerate(getattr(record, name)):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from functools import cache
+from operator import attrgetter
 from typing import Any
 
 import protovalidate
@@ -14,7 +15,7 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from dispatcher.core.messages import descriptor_of
+from dispatcher.core.messages import copied, descriptor_of
 from dispatcher.core.validation.structure import MULTILINE, PATTERNS, Violation, in_columns, item_rules, rules_of
 
 # --- Check the rules
@@ -47,8 +48,6 @@ def rule_violations(message: Message) -> list[Violation]:
     # The validator can raise any exception for values out of range. The message is then refused as unchecked.
     except Exception:
         return list(_unchecked(message, "")) or [("", UNCHECKED)]
-    if not violations:
-        return []
     found: dict[str, str] = {}
     for violation in violations:
         found.setdefault(_field_path(violation), _in_words(message, violation))
@@ -60,44 +59,29 @@ def _first_rows(message: Message) -> Message:
 
     The code that reads a column checks the other values with NumPy.
     """
-    paths = [path for path in _columns_of(message.DESCRIPTOR) if _contains(message, path)]
-    if not paths:
-        return message
-    short = type(message)()
-    short.CopyFrom(message)
-    for *above, column in paths:
-        inner: Any = short
-        for name in above:
-            inner = getattr(inner, name)
-        del getattr(inner, column)[1:]
-    return short
+    for path in _columns_of(message.DESCRIPTOR):
+        column_of = attrgetter(path)
+        if len(column_of(message)) > 1:
+            message = copied(message)
+            del column_of(message)[1:]
+    return message
 
 
 def names_value_of_column(message: Message, path: str) -> bool:
     """Return whether the path of a violation is that of a value in a column, such as ``locations.latitudes[0]``."""
     column, bracket, _ = path.partition("[")
-    return bool(bracket) and any(column == ".".join(names) for names in _columns_of(message.DESCRIPTOR))
-
-
-def _contains(message: Message, path: tuple[str, ...]) -> bool:
-    """Return whether the message that contains a column is present."""
-    inner: Any = message
-    for name in path[:-1]:
-        if not inner.HasField(name):
-            return False
-        inner = getattr(inner, name)
-    return True
+    return bool(bracket) and column in _columns_of(message.DESCRIPTOR)
 
 
 @cache
-def _columns_of(descriptor: Descriptor) -> tuple[tuple[str, ...], ...]:
+def _columns_of(descriptor: Descriptor) -> tuple[str, ...]:
     """Return the paths of the columns in a type of message."""
-    found: list[tuple[str, ...]] = []
+    found: list[str] = []
     for field in descriptor.fields:
         if in_columns(field):
-            found.append((field.name,))
+            found.append(field.name)
         elif field.message_type is not None and not field.is_repeated:
-            found += [(field.name, *path) for path in _columns_of(field.message_type)]
+            found += [f"{field.name}.{path}" for path in _columns_of(field.message_type)]
     return tuple(found)
 
 
