@@ -23,30 +23,21 @@ def parts(record: Message) -> Iterator[Message]:
             yield from value if field.is_repeated else (value,)
 
 
-def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
-    """Yield the messages of one type that a message contains at any depth, itself included."""
-    descriptor = descriptor_of(record)
-    if descriptor.full_name == descriptor_of(kind).full_name:
-        yield record
-    for name, is_repeated in fields_towards(descriptor, descriptor_of(kind).full_name):
+def contained(record: Any, kind: type[Record]) -> list[Record]:
+    """Return the messages of one type that a message contains at any depth, itself included."""
+    return [found for _path, found in contained_at(record, kind)]
+
+
+def contained_at(record: Any, kind: type[Record], path: str = "") -> list[tuple[str, Record]]:
+    """Return the messages of ``contained``, each after its path, such as ``spec.stops[0].place``."""
+    found = [(path[1:], record)] if record.DESCRIPTOR is kind.DESCRIPTOR else []
+    for name, is_repeated in fields_towards(record.DESCRIPTOR, kind.DESCRIPTOR.full_name):
         if is_repeated:
-            for element in getattr(record, name):
-                yield from contained(element, kind)
+            for index, element in enumerate(getattr(record, name)):
+                found += contained_at(element, kind, f"{path}.{name}[{index}]")
         elif record.HasField(name):
-            yield from contained(getattr(record, name), kind)
-
-
-def contained_at(record: Any, kind: type[Record], prefix: str = "") -> Iterator[tuple[str, Record]]:
-    """Yield the messages of one type below a message, each after its path, such as ``spec.stops[0].place``."""
-    for name, is_repeated in fields_towards(descriptor_of(record), descriptor_of(kind).full_name):
-        value = getattr(record, name)
-        elements = enumerate(value) if is_repeated else [(None, value)] if record.HasField(name) else []
-        for index, element in elements:
-            path = f"{prefix}{name}" if index is None else f"{prefix}{name}[{index}]"
-            if isinstance(element, kind):
-                yield path, element
-            else:
-                yield from contained_at(element, kind, f"{path}.")
+            found += contained_at(getattr(record, name), kind, f"{path}.{name}")
+    return found
 
 
 @cache
