@@ -21,8 +21,7 @@ from gig.v1 import types_pb2 as types_pb
 
 def limits_holder(state: MarketState, client_id: str) -> str:
     """Return the name under which a client's own limits are recorded: their id, or a pseudonym after an erasure."""
-    names = state.names_of(client_id) if state.own_limits else ()
-    return next((name for name in names if name in state.own_limits), client_id)
+    return next((name for name in state.names_of(client_id) if name in state.own_limits), client_id)
 
 
 def has_lowered_limit(state: MarketState, client_id: str) -> bool:
@@ -33,7 +32,7 @@ def has_lowered_limit(state: MarketState, client_id: str) -> bool:
 
 def limits_of(state: MarketState, client_id: str) -> policy_pb.ClientLimits:
     """Return all limits of a client: those that an operator has set, and the policy's for the rest. Do not edit it."""
-    own = state.own_limits.get(limits_holder(state, client_id))
+    own = state.own_limits.get(limits_holder(state, client_id)) if state.own_limits else None
     if own is None:
         return state.policy.client_limits
     limits = copied(state.policy.client_limits)
@@ -62,7 +61,7 @@ def check_open_jobs(state: MarketState, client_id: str, drafts: Drafts) -> None:
 def check_open_jobs_after(state: MarketState, client_id: str, more: int) -> None:
     """Raise ClientLimitReached if the client could not place another job after ``more`` new ones."""
     limit = limits_of(state, client_id).open_jobs
-    if open_job_count(state, client_id) + more >= limit:
+    if len(state.jobs) + more >= limit and open_job_count(state, client_id) + more >= limit:
         text = f"you have reached your limit of {plural(limit, 'open job')}: wait until one has ended"
         raise ClientLimitReached("TOO_MANY_OPEN_JOBS", text, client_id, "open_jobs", limit)
 
@@ -102,9 +101,13 @@ def unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -> set[
     A client backs ``trusted_jobs``, the oldest first. Each job that they have completed lately or are bound to adds
     one. Each that they have cancelled lately takes one away, except for the first ``forgiven``.
     """
+    if not state.own_limits and len(state.jobs) <= state.policy.client_limits.trusted_jobs:
+        return set()
     groups, unbacked = state.client_jobs.groups(state.jobs), set[str]()
     completed, in_grace, other = (groups[one] for one in (Group.COMPLETED, Group.CANCELLED_IN_GRACE, Group.CANCELLED))
     for client_id, active in groups[Group.ACTIVE].items():
+        if len(active) == 1 and client_id not in in_grace and client_id not in other:
+            continue  # every client backs at least one job
         cancelled = len(in_grace.get(client_id, ())) + len(other.get(client_id, ()))
         backed = limits_of(state, client_id).trusted_jobs + len(completed.get(client_id, ()))
         backed -= max(cancelled - forgiven, 0)
@@ -118,9 +121,10 @@ def unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -> set[
 
 def yielding_jobs(state: MarketState, queue: Collection[str], now_us: int) -> set[str]:
     """Return the jobs of a queue that come after all others; none if all jobs belong to one client."""
-    if len({state.jobs[job_id].client_id for job_id in queue}) < 2:
+    unbacked = unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS) if len(queue) > 1 else None
+    if not unbacked or len({state.jobs[job_id].client_id for job_id in queue}) < 2:
         return set()
-    return unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS).intersection(queue)
+    return unbacked.intersection(queue)
 
 
 def _is_binding(state: MarketState, job: job_pb.Job, now_us: int) -> bool:

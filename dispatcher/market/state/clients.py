@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import IntEnum, auto
 
 from dispatcher.market.job_model import lifecycle
 from gig.v1 import job_pb2 as job_pb
 
 
-class Group(Enum):
+class Group(IntEnum):
     """A group of a client's jobs. Expired jobs, failed jobs and unused quotes are in none."""
 
     QUOTED = auto()
@@ -24,15 +24,16 @@ class Group(Enum):
     CANCELLED = auto()
 
 
-def _group_of(job: job_pb.Job) -> Group | None:
-    if job.state == lifecycle.QUOTED:
-        return Group.QUOTED
-    if job.state == lifecycle.SCHEDULED:
-        return Group.SCHEDULED
-    if job.state not in lifecycle.TERMINAL:
-        return Group.ACTIVE
-    if job.state == lifecycle.COMPLETED:
-        return Group.COMPLETED
+# The states that decide the group of a job alone.
+_GROUPS = {state: Group.ACTIVE for state in job_pb.JobState.values() if state not in lifecycle.TERMINAL} | {
+    lifecycle.QUOTED: Group.QUOTED,
+    lifecycle.SCHEDULED: Group.SCHEDULED,
+    lifecycle.COMPLETED: Group.COMPLETED,
+}
+
+
+def _group_of_unfinished(job: job_pb.Job) -> Group | None:
+    """Return the group of a job that has ended without being completed."""
     if job.ended_by != job_pb.ACTOR_CLIENT or job.fault == job_pb.FAULT_PLATFORM or not job.HasField("place_time"):
         return None
     in_grace = job.HasField("assign_time") and job.fault == job_pb.FAULT_NOBODY
@@ -46,7 +47,7 @@ class ClientJobs:
     Events only note which jobs they change. The next reader sorts these jobs into their groups.
     """
 
-    _changed: set[str] = field(default_factory=set)
+    _changed: dict[str, None] = field(default_factory=dict)
     # job id -> (group, client id)
     _places: dict[str, tuple[Group, str]] = field(default_factory=dict)
     # group -> client id -> job ids
@@ -54,11 +55,11 @@ class ClientJobs:
 
     def note(self, job_id: str) -> None:
         """Note that a job is new or changes."""
-        self._changed.add(job_id)
+        self._changed[job_id] = None
 
     def remove(self, job_id: str) -> None:
         """Remove a job that leaves the market's memory."""
-        self._changed.discard(job_id)
+        self._changed.pop(job_id, None)
         if job_id in self._places:
             group, client_id = self._places.pop(job_id)
             of_clients = self._groups[group]
@@ -68,11 +69,13 @@ class ClientJobs:
 
     def groups(self, jobs: Mapping[str, job_pb.Job]) -> Mapping[Group, Mapping[str, Collection[str]]]:
         """Return the ids of the jobs by group and client, in no particular order. ``jobs``: the market's jobs."""
-        while self._changed:
-            job_id = self._changed.pop()
-            self.remove(job_id)
+        changed, self._changed = self._changed, {}
+        for job_id in changed:
             job = jobs.get(job_id)
-            if job is not None and (group := _group_of(job)) is not None:
+            if job is None or (group := _GROUPS.get(job.state) or _group_of_unfinished(job)) is None:
+                self.remove(job_id)
+            elif self._places.get(job_id) != (group, job.client_id):
+                self.remove(job_id)
                 self._places[job_id] = group, job.client_id
                 self._groups[group].setdefault(job.client_id, set()).add(job_id)
         return self._groups
