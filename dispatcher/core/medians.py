@@ -10,6 +10,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from statistics import median
 from typing import NamedTuple
 
 import numpy as np
@@ -51,26 +52,23 @@ class Observation(NamedTuple):
 
 @dataclass(frozen=True)
 class Recent:
-    """The latest observations of a group, the oldest first, and the time of the last one in microseconds."""
+    """The latest observations of a group as columns, the oldest first, and the time of the last one in microseconds."""
 
-    observations: tuple[Observation, ...]
-    time_us: int
-
-    def median_s(self, expected_s: float) -> float:
-        """Return the median. Bounds alone never raise it above ``expected_s``, and far above that do not lower it."""
-        return sum(min(seconds, expected_s) if is_bound else seconds for seconds, is_bound in self._middle) / 2
+    seconds: tuple[int, ...] = ()
+    bounds: tuple[bool, ...] = ()
+    time_us: int = 0
 
     @cached_property
-    def _middle(self) -> tuple[Observation, Observation]:
-        """The two values around the median. An upper bound of a duration is a lower bound of its negative."""
-        seconds, is_bound = map(np.array, zip(*self.observations, strict=True))
-        negatives, share_below = survival(-seconds[is_bound == 0], -seconds[is_bound == 1])
-        share = BELOW_BOUND if len(negatives) < FEW_EXACT * len(seconds) else 1
-        least = Observation(round(share * int(seconds.min())), is_bound=not len(negatives))
+    def median_s(self) -> float:
+        """The median. An upper bound of a duration is a lower bound of its negative."""
+        if True not in self.bounds:
+            return median(self.seconds)
+        seconds, is_bound = np.array(self.seconds), np.array(self.bounds)
+        negatives, share_below = survival(-seconds[~is_bound], -seconds[is_bound])
+        share = BELOW_BOUND if negatives.size < FEW_EXACT * seconds.size else 1
+        descending: list[int] = [*(-negatives).tolist(), round(share * min(self.seconds))]
         # The two differ if exactly half lies below a value.
-        ranks = (np.count_nonzero(share_below > half) for half in (0.5 - 1e-9, 0.5 + 1e-9))
-        lower, upper = (Observation(-int(negatives[rank])) if rank < len(negatives) else least for rank in ranks)
-        return lower, upper
+        return sum(descending[np.count_nonzero(share_below > half)] for half in (0.5 - 1e-9, 0.5 + 1e-9)) / 2
 
 
 @dataclass(slots=True)
@@ -99,8 +97,9 @@ class NestedMedians:
             if group and not depth and observation.is_bound:
                 observation = Observation(min(observation.seconds, round(self.estimate_s(group, prior_s))))
             path, kept = group[:depth], RECENT_OF_GROUP if depth else RECENT_OF_ALL
-            earlier = self.groups.pop(path).observations if path in self.groups else ()
-            self.groups[path] = Recent((*earlier, observation)[-kept:], time_us)
+            earlier = self.groups.pop(path, None) or Recent()
+            seconds, bounds = (*earlier.seconds, observation.seconds), (*earlier.bounds, observation.is_bound)
+            self.groups[path] = Recent(seconds[-kept:], bounds[-kept:], time_us)
         while len(self.groups) > MOST_GROUPS:
             self.groups.popitem(last=False)
 
@@ -110,6 +109,8 @@ class NestedMedians:
         for depth in range(len(group) + 1):
             if (recent := self.groups.get(group[:depth])) is None:
                 break
-            count = len(recent.observations)
-            estimate_s += count / (count + self.weights[depth]) * (recent.median_s(estimate_s) - estimate_s)
+            # Bounds alone never raise the estimate, and far above it they do not lower it.
+            median_s = recent.median_s if False in recent.bounds else min(recent.median_s, estimate_s)
+            count = len(recent.seconds)
+            estimate_s += count / (count + self.weights[depth]) * (median_s - estimate_s)
         return estimate_s

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from dispatcher.core.medians import Observation, Recent
+from dispatcher.core.medians import Recent
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.couriers import snapshot as couriers
 from dispatcher.market.job_model import lifecycle
@@ -162,9 +162,8 @@ def _saved_delays(delays: StopDelays) -> pb.StopDelays:
 def _save_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
     for kind, learned in state.learned_times.items():
         for path, recent in learned.groups.items():
-            seconds, bounds = zip(*recent.observations, strict=True)
             saved.learned_groups.add(
-                kind=kind, path=path, seconds=seconds, bounds=bounds, time=timestamp(recent.time_us)
+                kind=kind, path=path, seconds=recent.seconds, bounds=recent.bounds, time=timestamp(recent.time_us)
             )
 
 
@@ -208,8 +207,8 @@ def restore(saved: pb.MarketSnapshot) -> MarketState:
 
 def _restore_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
     for row in saved.learned_groups:
-        observations = tuple(map(Observation, row.seconds, row.bounds))
-        state.learned_times[row.kind].groups[tuple(row.path)] = Recent(observations, micros(row.time))
+        recent = Recent(tuple(row.seconds), tuple(row.bounds), micros(row.time))
+        state.learned_times[row.kind].groups[tuple(row.path)] = recent
 
 
 def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
