@@ -99,7 +99,7 @@ def _time_cost(problem: Problem, courier: Ints, before_s: Floats, after_s: Float
 def slower_s(problem: Problem, job: Ints, courier: Ints) -> Floats:
     """Return how much longer couriers drive on the direct trips of jobs than the round's fastest. Shapes broadcast."""
     pace, profile = problem.couriers.pace, problem.couriers.profile
-    if not (np.ptp(pace) or profile.any()):
+    if not np.count_nonzero((pace != pace[0]) | profile):
         return np.zeros(np.broadcast(job, courier).shape)
     trip_s = finite(problem.rides().trip_s)
     fastest_s = np.min([trip_s[one] * pace[profile == one].min() for one in problem.couriers.profiles], axis=0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import cache
 
 import numpy as np
 
@@ -140,6 +141,7 @@ class Pairs(Columnar):
     seconds: Floats
 
     @classmethod
+    @cache
     def none(cls) -> Pairs:
         """Return no pairs."""
         return cls(np.zeros(0, np.int64), np.zeros(0, np.int64), np.zeros(0), np.zeros(0))

@@ -100,9 +100,7 @@ class CourierTree:
     def __init__(self, points: CourierPoints, couriers: Ints) -> None:
         self._points = points
         self._has_stops = points.owner.size > points.count
-        is_member = np.zeros(points.count, bool)
-        is_member[couriers] = True
-        members = np.flatnonzero(is_member[points.owner])
+        members = np.isin(points.owner, couriers).nonzero()[0] if self._has_stops else couriers
         classes = points.speed_class[points.owner[members]]
         # For each class: the owner of each point, the radius and the tree.
         self._classes: list[tuple[Ints, float, cKDTree]] = []
@@ -120,7 +118,7 @@ class CourierTree:
         for owner, radius, tree in self._classes:
             k = min(wanted, owner.size)
             distance, near = tree.query(points.pickups[jobs], k=k, distance_upper_bound=radius)
-            distances.append(np.reshape(distance, (jobs.size, k)))
+            distances.append(np.asarray(distance).reshape(jobs.size, k))
             owners.append(owner.take(near, mode="clip").reshape(jobs.size, k))
             exhausted &= (distances[-1][:, -1] == np.inf) | (k == owner.size)
         found, in_reach = owners[0], distances[0] < np.inf
@@ -207,20 +205,18 @@ class Search:
         self.removed = np.zeros((count, FILTER_COLUMNS), np.int64)
         self.filters = PairCheck(problem)
         self.capable = CapableCouriers.of(problem, self.removed)
-        self.wanted = np.zeros(count, np.int64)
+        self.wanted, self._priority = np.zeros((2, count), np.int64)
         self.truncated = np.zeros(count, bool)
         self._points = CourierPoints(problem)
         self._trees: dict[int, CourierTree] = {}  # by group of capable couriers
         # The jobs that the last round truncated come first, in the order of ``Problem.truncated``.
-        self._priority = np.full(count, problem.truncated.size)
-        self._priority[problem.truncated] = np.arange(problem.truncated.size)
+        self._priority[problem.truncated] = np.arange(-problem.truncated.size, 0)
         self._passes: list[Pass] = []
-        # For each job: its latest pass, how many couriers that pass checked, whether these were all couriers within
-        # reach, and how many of them are eligible.
+        # For each job: its latest pass, how many couriers that pass checked, how many of them are eligible, and
+        # whether these were all couriers within reach.
         self._last_pass = np.full(count, MISSING)
-        self._checked = np.zeros(count, np.int64)
+        self._checked, self._eligible = np.zeros((2, count), np.int64)
         self._exhausted = np.zeros(count, bool)
-        self._eligible = np.zeros(count, np.int64)
 
     def by_priority(self, jobs: Ints) -> Ints:
         """Return the jobs in search order: first the jobs that the last round truncated, then the oldest."""
@@ -271,19 +267,15 @@ class Search:
 
     def count_removed(self, candidates: Ints) -> None:
         """Complete ``removed`` for the jobs of the search. ``candidates`` (jobs,): how many candidates each job has."""
-        jobs, columns = self.removed.shape
-        capable = np.where(self._last_pass == MISSING, 0, self.capable.count)
-        checked, removed = np.zeros(jobs, np.int64), np.zeros(jobs * columns, np.int64)
+        jobs, counts = self.wanted.size, np.zeros(self.removed.shape, np.int64)
+        capable = self.capable.count * (self._last_pass != MISSING)
         for number, one_pass in enumerate(self._passes):
             job, code = one_pass.pairs.job, one_pass.code
-            if len(self._passes) > 1:
-                last = self._last_pass[job] == number
-                job, code = job[last], code[last]
-            checked += np.bincount(job, minlength=jobs)
-            failed = (code != PASSES).nonzero()[0]
-            removed += np.bincount(job[failed] * columns + code[failed], minlength=removed.size)
-        counts = removed.reshape(jobs, columns)
-        counts[:, _REACH] += np.where(self._exhausted, capable - checked, 0)
+            failed = (code != PASSES) & (self._last_pass[job] == number)
+            counts += np.bincount(job[failed] * FILTER_COLUMNS + code[failed], minlength=counts.size).reshape(
+                counts.shape
+            )
+        counts[:, _REACH] += self._exhausted * (capable - self._eligible - counts.sum(axis=1))
         for exclusion in self.filters.exclusions:
             unchecked = exclusion.job[self._unchecked(exclusion)]
             counts[:, exclusion.number] += np.bincount(unchecked, minlength=jobs)
@@ -293,7 +285,7 @@ class Search:
 
     def _first_size(self, jobs: Ints, wanted: int) -> int:
         """Return how many couriers to check first, so that about ``wanted`` of them are eligible."""
-        excluded = float(self.filters.excluded[jobs].mean()) if self.filters.exclusions else 0.0
+        excluded = sum([int(exclusion.count[jobs].sum()) for exclusion in self.filters.exclusions]) / jobs.size
         return ceil(wanted / (1 - self.filters.expected_removal) + excluded)
 
     def _next_size(self, jobs: Ints, count: int) -> int:

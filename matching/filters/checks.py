@@ -213,13 +213,9 @@ class ExclusionFilter(PairFilter):
     def __init__(self, problem: Problem) -> None:
         super().__init__(problem)
         listed, self._width = problem.exclusions, len(problem.couriers)
-        self._keys = self.job = self.courier = listed.job
-        if listed.job.size:
-            rows = (listed.filter == self.number).nonzero()[0]
-            keys = listed.job[rows] * self._width + listed.courier[rows]
-            order = keys.argsort(kind="stable")
-            self._keys = keys[order]
-            self.job, self.courier = listed.job[rows[order]], listed.courier[rows[order]]
+        rows = listed.filter == self.number
+        self._keys = np.sort(listed.job[rows] * self._width + listed.courier[rows])
+        self.job, self.courier = np.divmod(self._keys, self._width)
         self.count = np.bincount(self.job, minlength=len(problem.jobs))
 
     def matters(self) -> bool:

@@ -26,6 +26,7 @@ from matching.problem import TOLERANCE_S, Bools, Problem
 # For a courier in ``Filter.rarely_eligible``: the estimated share of the jobs within reach that the filter removes.
 REMOVED_SHARE = 0.6
 _KINDS = [kind for kind in FILTERS.values() if issubclass(kind, PairFilter | PickupFilter)]
+_KINDS_WITHOUT_EXCLUSIONS = [kind for kind in _KINDS if not issubclass(kind, ExclusionFilter)]
 
 
 # --- Pairs of a job and a courier
@@ -49,7 +50,7 @@ class PairCheck:
     The check is complete for couriers without a plan. For a courier with a plan, it skips the pickup filters, because
     they depend on the route.
 
-    ``exclusions``: the active ``ExclusionFilter`` instances. ``excluded`` (jobs,): how many couriers they remove.
+    ``exclusions``: the active ``ExclusionFilter`` instances.
     ``expected_removal``: the estimated share of all pairs that the filters remove.
     """
 
@@ -57,11 +58,10 @@ class PairCheck:
         self._problem = problem
         plans = problem.couriers.plans
         self._has_no_plan = plans.lengths == 0 if len(plans) else None
-        filters = [kind(problem) for kind in _KINDS]
-        self._filters = [filter_ for filter_ in filters if filter_.matters()]
+        kinds = _KINDS if problem.exclusions.job.size else _KINDS_WITHOUT_EXCLUSIONS
+        self._filters = [filter_ for kind in kinds if (filter_ := kind(problem)).matters()]
         self.exclusions = [filter_ for filter_ in self._filters if isinstance(filter_, ExclusionFilter)]
-        self.excluded = sum((filter_.count for filter_ in self.exclusions), np.zeros(len(problem.jobs), np.int64))
-        self.expected_removal = _expected_removal(filters) if len(problem.couriers) else 0.0
+        self.expected_removal = _expected_removal(self._filters)
 
     def check(self, job: Ints, courier: Ints) -> CheckedPairs:
         """Evaluate pairs (E,)."""
@@ -90,7 +90,7 @@ class PairCheck:
 def _expected_removal(filters: Sequence[Filter]) -> float:
     """Estimate the share of all pairs that the filters remove, from the couriers alone."""
     rarely_eligible = [couriers for filter_ in filters if (couriers := filter_.rarely_eligible()) is not None]
-    is_rare = reduce(np.logical_or, rarely_eligible)
+    is_rare = reduce(np.logical_or, rarely_eligible) if rarely_eligible else np.False_
     return REMOVED_SHARE * (int(np.count_nonzero(is_rare)) / is_rare.size)
 
 
@@ -113,18 +113,17 @@ class CapableCouriers:
     @classmethod
     def of(cls, problem: Problem, removed: Ints) -> CapableCouriers:
         """Evaluate the filters. Write each filter's count of removed couriers into ``removed`` (jobs, filters)."""
-        filters = capability_filters(problem)
+        filters, job_count, courier_count = capability_filters(problem), len(problem.jobs), len(problem.couriers)
         numbers: dict[bytes, int] = {}
         groups: list[Ints] = []
-        group_of = np.zeros(len(problem.jobs), np.int64)
-        for jobs in _jobs_with_equal_needs(filters, len(problem.jobs)):
-            couriers = _passing(filters, jobs, removed, len(problem.couriers))
+        group_of, count = np.zeros((2, job_count), np.int64)
+        for jobs in _jobs_with_equal_needs(filters, job_count):
+            couriers = _passing(filters, jobs, removed, courier_count)
             number = numbers.setdefault(couriers.tobytes(), len(numbers))
-            group_of[jobs] = number
+            group_of[jobs], count[jobs] = number, couriers.size
             if number == len(groups):
                 groups.append(couriers)
-        count = np.array([couriers.size for couriers in groups], np.int64)[group_of]
-        return cls(groups, group_of, count, len(problem.couriers))
+        return cls(groups, group_of, count, courier_count)
 
     def by_group(self, jobs: Ints) -> list[tuple[int, Ints]]:
         """Split ``jobs`` by their set of capable couriers. Return (index of the set, jobs), ascending by index."""
@@ -156,13 +155,12 @@ def _jobs_with_equal_needs(filters: Sequence[CapabilityFilter], jobs: int) -> li
 
 def _passing(filters: Sequence[CapabilityFilter], jobs: Ints, removed: Ints, couriers: int) -> Ints:
     """Return the couriers who pass every filter for the ``jobs``, which all have equal needs."""
-    passing, count = np.ones(couriers, bool), couriers
+    passing = np.arange(couriers)
     for filter_ in filters:
-        passing &= filter_.passes(int(jobs[0]))
-        before, count = count, int(np.count_nonzero(passing))
-        if count < before:
-            removed[jobs, filter_.number] = before - count
-    return passing.nonzero()[0]
+        before, passing = passing.size, passing[filter_.passes(int(jobs[0]))[passing]]
+        if passing.size < before:
+            removed[jobs, filter_.number] = before - passing.size
+    return passing
 
 
 # --- Jobs after other work

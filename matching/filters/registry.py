@@ -72,19 +72,16 @@ class Vehicle(CapabilityFilter):
     constraint = Constraint("vehicle", "the job needs another type of vehicle")
 
     def needs(self) -> Ints:
-        return np.column_stack([self.jobs.needs.vehicles, *self._has_route])
+        return np.array([self.jobs.needs.vehicles, *self._has_route]).T
 
     def passes(self, job: int) -> Bools:
-        is_asked_for = np.asarray(self.couriers.capabilities.vehicles & self.jobs.needs.vehicles[job], bool)
-        has_route = self._has_route[:, job]
-        return is_asked_for if has_route.all() else is_asked_for & has_route[self.couriers.profile]
+        is_asked_for: Bools = self.couriers.capabilities.vehicles & self.jobs.needs.vehicles[job] != 0
+        return is_asked_for & self._has_route[self.couriers.profile, job] if self._has_route.size else is_asked_for
 
     @cached_property
     def _has_route(self) -> Bools:
-        """Shape (profiles, jobs), or no rows if all couriers take the routes that price jobs by default."""
-        if not self.couriers.profile.any():
-            return np.ones((0, len(self.jobs)), bool)
-        return np.isfinite(self.problem.rides().trip_s)
+        """Shape (profiles, jobs), or empty if all couriers take the routes that price jobs by default."""
+        return np.isfinite(self.problem.rides().trip_s if np.count_nonzero(self.couriers.profile) else ())
 
 
 class Zone(CapabilityFilter):
@@ -94,6 +91,9 @@ class Zone(CapabilityFilter):
     why_job_waits = "with a vehicle that a zone does not allow"
     why_no_offer = "a zone does not allow your vehicle"
     constraint = Constraint("zone", "a zone does not allow the courier's vehicle")
+
+    def matters(self) -> bool:
+        return bool(np.count_nonzero(self.jobs.barred))
 
     def needs(self) -> Ints:
         return self.jobs.barred[:, None]
@@ -148,6 +148,9 @@ class Skills(CapabilityFilter):
     why_no_offer = "the job needs a skill that is not in your profile"
     constraint = Constraint("skills", "the courier lacks {amount:g} of the required skills")
 
+    def matters(self) -> bool:
+        return bool(self.jobs.needs.skills.size or np.count_nonzero(self.jobs.unmet_skills))
+
     def needs(self) -> Ints:
         # Nobody passes for a job with an unmet skill, so all these jobs get equal rows.
         is_unmet = self.jobs.unmet_skills > 0
@@ -183,11 +186,7 @@ class Reach(ArrivalFilter):
     constraint = Constraint("reach", "the way to the pickup is {amount:.0f} s too long")
 
     def bound(self, pickups: Pickups) -> tuple[Floats, Floats]:
-        return pickups.travel_s, self._reach_s[pickups.job]
-
-    @cached_property
-    def _reach_s(self) -> Floats:
-        return self.problem.reach_s()
+        return pickups.travel_s, self.problem.reach_s()[pickups.job]
 
 
 EXCLUDED = Constraint(
@@ -458,8 +457,8 @@ _CAPABILITY_FILTERS = [kind for kind in FILTERS.values() if issubclass(kind, Cap
 
 
 def capability_filters(problem: Problem) -> list[CapabilityFilter]:
-    """Return the filters that compare jobs' needs with couriers' capabilities, in the order of evaluation."""
-    return [kind(problem) for kind in _CAPABILITY_FILTERS]
+    """Return the active filters that compare jobs' needs with couriers' capabilities, in the order of evaluation."""
+    return [filter_ for kind in _CAPABILITY_FILTERS if (filter_ := kind(problem)).matters()]
 
 
 def route_filters(problem: Problem) -> list[RouteFilter]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import Enum
+from functools import cache
 
 import numpy as np
 
@@ -111,6 +112,7 @@ class Exclusions:
     filter: Ints
 
     @classmethod
+    @cache
     def none(cls) -> Exclusions:
         """Return no pairs."""
         empty = np.zeros(0, np.int64)

@@ -107,7 +107,8 @@ def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
     queue serve as many jobs as they can: an exchange of jobs between them costs at most this spread.
     """
     cost = unmatched_cost(problem)
-    if not len(candidates) or _is_enough(problem, candidates, cost):
+    may_rise = (candidates.cost + MARGIN > cost[candidates.job]) | (problem.jobs.queue_zone[candidates.job] != MISSING)
+    if not np.count_nonzero(may_rise):
         return cost
     edges = np.flatnonzero(problem.couriers.idle[candidates.courier] & candidates.is_single())
     if not edges.size:
@@ -128,12 +129,6 @@ def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
         least[in_queue] += np.minimum(spread, MAX_SPREAD)[number]
     cost[served] = np.maximum(cost[served], least)
     return cost
-
-
-def _is_enough(problem: Problem, candidates: Candidates, cost: Ints) -> bool:
-    """Return whether no job is in a queue zone and the policy's unmatched cost exceeds every edge's cost."""
-    in_queue = problem.jobs.queue_zone != MISSING
-    return not np.count_nonzero(in_queue) and not np.count_nonzero(candidates.cost + MARGIN > cost[candidates.job])
 
 
 # --- Small rounds without a solver
@@ -283,7 +278,7 @@ def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, 
     candidates, edge = prepared.candidates, choice.edge_of
     matched = edge != MISSING
     chosen = edge[matched]
-    edge_of_courier, courier = np.full(len(problem.couriers), MISSING), np.full(edge.size, MISSING)
+    edge_of_courier, courier = np.full(len(problem.couriers), MISSING), edge.copy()
     courier[matched] = candidates.courier[chosen]
     edge_of_courier[courier[matched]] = chosen
     return Assignment(
@@ -321,7 +316,5 @@ def _cost_of_jobs(candidates: Candidates, cost_without_edge: Ints, edge: Ints) -
 
 def digest(candidates: Candidates) -> int:
     """Return a 64-bit hash of the edges and their costs. Rounds with the same hash had the same candidates."""
-    state = hashlib.blake2b(digest_size=8)
-    for column in (candidates.jobs, candidates.courier, candidates.cost):
-        state.update(column.tobytes())
-    return int.from_bytes(state.digest(), "big")
+    columns = candidates.jobs.tobytes() + candidates.courier.tobytes() + candidates.cost.tobytes()
+    return int.from_bytes(hashlib.blake2b(columns, digest_size=8).digest())
