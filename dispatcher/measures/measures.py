@@ -88,8 +88,11 @@ class Measures:
         if now_us >= records.next_due_us:
             self._catch_up(now_us)
         if kind in self._handlers:
-            self._handle(kind, getattr(event, kind))
-        records.delete_ended()
+            body = getattr(event, kind)
+            for handle in self._handlers[kind]:
+                handle(body, records)
+        while records.ended:
+            records.jobs.pop(records.ended.pop(), None)
 
     def bring_to(self, now_us: int) -> None:
         """Count running time up to ``now_us``, which lies between the last event and the next one."""

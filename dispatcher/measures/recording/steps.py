@@ -40,23 +40,6 @@ def _add_time(courier: CourierRecord, jobs: Jobs, spent_us: int) -> None:
         jobs[courier.lead].at_pickup_us += spent_us
 
 
-def change_phase(courier: CourierRecord, jobs: Jobs, job_id: str, phase: int, at_us: int, work: WorkTime) -> None:
-    """Move a job of the courier to ``phase`` as of ``at_us``. Call ``count_time`` first.
-
-    If the step was reported late, move the time since ``at_us`` from the old phase to the new one. A step counts
-    no earlier than the step before it.
-    """
-    at_us = max(at_us, courier.moved_us)
-    late_us, before = courier.counted_us - at_us, courier.phase
-    if late_us > 0:
-        _add_time(courier, jobs, -late_us)
-    move_job(courier, job_id, phase, at_us, work)
-    if late_us > 0:
-        _add_time(courier, jobs, late_us)
-        work.correct_hours(before, courier.phase, at_us, courier.counted_us)
-    courier.moved_us = at_us
-
-
 def end_shift(courier: CourierRecord, jobs: Jobs, at_us: int, work: WorkTime) -> None:
     """End the courier's shift as of ``at_us``: later time is not online time. Call ``count_time`` first."""
     start_us = max(at_us, courier.moved_us)
@@ -99,9 +82,20 @@ def up_to_now(records: Records, courier_id: str) -> CourierRecord:
 
 
 def move_to_phase(records: Records, courier_id: str, job_id: str, phase: int, at_us: int) -> CourierRecord:
-    """Move a courier's job to ``phase`` as of ``at_us``. WAITING means that the courier no longer has the job."""
-    courier = up_to_now(records, courier_id)
-    change_phase(courier, records.jobs, job_id, phase, at_us, records.work)
+    """Move a courier's job to ``phase`` as of ``at_us``. WAITING means that the courier no longer has the job.
+
+    If the step was reported late, move the time since ``at_us`` from the old phase to the new one. A step counts
+    no earlier than the step before it.
+    """
+    courier, jobs = up_to_now(records, courier_id), records.jobs
+    courier.moved_us = at_us = max(at_us, courier.moved_us)
+    late_us, before = courier.counted_us - at_us, courier.phase
+    if late_us > 0:
+        _add_time(courier, jobs, -late_us)
+    move_job(courier, job_id, phase, at_us, records.work)
+    if late_us > 0:
+        _add_time(courier, jobs, late_us)
+        records.work.correct_hours(before, courier.phase, at_us, courier.counted_us)
     return courier
 
 

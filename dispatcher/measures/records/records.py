@@ -120,11 +120,6 @@ class Records:
         first = [reminders[0].due_us for reminders in self.reminders.values() if reminders]
         self.next_due_us = min([self.work.hour_end_us, self.week_end_us, *first])
 
-    def delete_ended(self) -> None:
-        for job_id in self.ended:
-            self.jobs.pop(job_id, None)
-        self.ended.clear()
-
     def rename(self, person_id: str, pseudonym: str) -> None:
         """Replace the id of an erased person, and keep the order of all entries."""
         self.couriers = {pseudonym if key == person_id else key: record for key, record in self.couriers.items()}

@@ -44,10 +44,9 @@ class Areas:
     ended: dict[str, str] = field(default_factory=dict)
 
     def __getitem__(self, name: str) -> Area:
-        area = self.areas.get(name)
-        if area is None:
-            area = self.areas[name] = Area()
-        return area
+        if name not in self.areas:
+            self.areas[name] = Area()
+        return self.areas[name]
 
     @on("job_placed")
     def add_placed(self, body: events_pb.JobPlaced, records: Records) -> None:
