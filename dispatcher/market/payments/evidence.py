@@ -18,7 +18,6 @@ from dispatcher.market.job_model.stops import FIRST, progress_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
-from dispatcher.market.travel.speeds import model_mps, pace
 from dispatcher.policy.defaults import reach_of
 from geo.positions.presence import Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
@@ -161,7 +160,7 @@ class JobTrail:
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
         # A slow vehicle and its routes add time. A stated speed does not, or couriers could choose their own limit.
         vehicle = courier_pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
-        its_pace = pace(self._state.policy.travel, vehicle, model_mps(self._state.travel, assigned_us))
+        its_pace = self._state.vehicles.pace(vehicle, assigned_us)
         driving_us = sum(courier_legs_us(self._state, job, job.courier_id, assigned_us, its_pace))
         slower_us = max(driving_us - (trip_us - span(job.stop_duration)), 0)
         expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us + slower_us

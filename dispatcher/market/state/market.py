@@ -31,7 +31,7 @@ from dispatcher.market.state.positions import Phones, PositionDelta
 from dispatcher.market.state.rounds import Exclusion, QueuedJob
 from dispatcher.market.state.series import SeriesBook, place_us
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
-from dispatcher.market.state.travel_models import USUAL_LINE, travel_model
+from dispatcher.market.state.travel_models import USUAL_LINE, Vehicles, travel_model
 from dispatcher.market.state.zone_queue import ZoneQueue
 from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
@@ -100,6 +100,7 @@ class MarketState:
     # The cells (degree_cell) in which jobs have had their pickup
     job_cells: set[int] = field(default_factory=set)
     travel: TravelTime = USUAL_LINE
+    vehicles: Vehicles = field(default_factory=lambda: Vehicles(policy_pb.TravelPolicy(), USUAL_LINE), compare=False)
     # The rules of the policy's time zone as the log holds them; empty if it names none.
     time_zone_rules: bytes = b""
     delays: StopDelays = field(default_factory=StopDelays)
@@ -215,6 +216,7 @@ class MarketState:
         """Make the travel model of the policy and the roads."""
         roads = self.roads if self.roads_digest or self.policy.travel.HasField("roads") else None
         self.travel = travel_model(self.policy, self.time_zone, roads)
+        self.vehicles = Vehicles(self.policy.travel, self.travel)
 
     def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
         """Put a policy into force, with the rules of its time zone."""

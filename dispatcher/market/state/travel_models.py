@@ -1,4 +1,4 @@
-"""Create the travel-time model that a policy chooses."""
+"""Create the travel-time model that a policy chooses, and the routes and speeds of its vehicles."""
 
 from __future__ import annotations
 
@@ -6,11 +6,14 @@ from datetime import UTC, tzinfo
 
 from dispatcher.core.times import SECOND, span
 from geo.travel.models import PROFILE_MPS, HourlyTravel, Planar, Profile, StraightLine, TravelTime
-from geo.travel.roads.model import OnRoads, Roads
+from geo.travel.roads.model import OnRoads, Roads, by_profile, uses_roads
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
 
+# The speed of city traffic, in m/s. A road network has no single speed, so its times count as times at this one.
+CITY_MPS: float = PROFILE_MPS.item(Profile.CAR)
 # Stands in for the table under a policy that has only roads, and for the model of a market without a policy.
-USUAL_LINE = StraightLine(1.3, (PROFILE_MPS.item(Profile.CAR),))
+USUAL_LINE = StraightLine(1.3, (CITY_MPS,))
 
 
 def travel_model(policy: policy_pb.Policy, zone: tzinfo, roads: Roads | None = None) -> TravelTime:
@@ -34,3 +37,30 @@ def travel_model(policy: policy_pb.Policy, zone: tzinfo, roads: Roads | None = N
         return HourlyTravel(on_roads, factors, zone=zone) if factors else on_roads
     straight = StraightLine(travel.straight_line.circuity, tuple(travel.straight_line.speeds_mps), zone=zone)
     return straight if roads is None else OnRoads(straight, roads)
+
+
+class Vehicles:
+    """The routes and speeds of vehicles on a travel model. ``dispatcher.market.travel.speeds`` explains the rules.
+
+    ``on_roads``: the model by Profile; empty without roads. ``usual_mps``: the policy's speed by type of vehicle.
+    """
+
+    def __init__(self, policy: policy_pb.TravelPolicy, travel: TravelTime) -> None:
+        self._travel, self.trust_stated_speeds = travel, policy.trust_stated_speeds
+        self.on_roads = [by_profile(travel, profile) for profile in Profile if uses_roads(travel)]
+        self.usual_mps = {row.vehicle_type: row.speed_mps for row in policy.vehicle_speeds}
+
+    def model_mps(self, at_us: int) -> float:
+        """Return the speed for which the travel model gives its times, in m/s."""
+        if isinstance(self._travel, StraightLine):
+            return self._travel.speed(at_us / SECOND)
+        return self._travel.metres_per_minute / 60 if isinstance(self._travel, Planar) else CITY_MPS
+
+    def pace(self, profile: courier_pb.CourierProfile, at_us: int) -> float:
+        """Return the pace of a courier with this profile at a market time."""
+        if not profile.speed_mps and profile.vehicle_type not in self.usual_mps:
+            return 1.0
+        model_mps = self.model_mps(at_us)
+        usual_mps = self.usual_mps.get(profile.vehicle_type, model_mps)
+        counts = profile.speed_mps and (self.trust_stated_speeds or profile.speed_mps < usual_mps)
+        return model_mps / (profile.speed_mps if counts else usual_mps)

@@ -11,7 +11,7 @@ from typing import Any
 import grpc
 import numpy as np
 
-from dispatcher.market.travel.speeds import CITY_MPS, pace
+from dispatcher.market.state.travel_models import USUAL_LINE, Vehicles
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -249,7 +249,7 @@ class LoadScenario:
         clock = self.run.clock
         await clock.sleep_until(shift.begins_s)
         # The legs of a city are those of city traffic.
-        own_pace = pace(self._travel, courier_pb.CourierProfile(vehicle_type=shift.vehicle), CITY_MPS)
+        own_pace = Vehicles(self._travel, USUAL_LINE).pace(courier_pb.CourierProfile(vehicle_type=shift.vehicle), 0)
         app = CourierApp(
             self.run, server, shift.courier_id, shift.home, np.random.default_rng(shift.seed), shift.vehicle, own_pace
         )

@@ -67,6 +67,8 @@ class Simulation:
         self.market = market
         self.policy = policy
         self._sink = sink
+        # They receive every event before the market applies it.
+        self.observers: list[EventSink] = []
         # Wall-clock seconds of each matching round, from the problem to the offers.
         self.round_s: list[float] = []
         self._round_began = 0.0
@@ -92,6 +94,9 @@ class Simulation:
     def drive(self, offer: offer_pb.Offer, now: int) -> None:
         """Schedule the courier's progress; the courier has just accepted the offer."""
         raise NotImplementedError
+
+    def react(self, events: list[events_pb.Event]) -> None:
+        """Let people react to the market's own work, such as a surge tick. By default, nobody does."""
 
     def open(self, market_id: str, at_us: int, zones_geojson: str = "") -> None:
         """Open the market. It has no limits for clients, because all recorded demand is real."""
@@ -151,6 +156,8 @@ class Simulation:
 
     def apply(self, events: list[events_pb.Event]) -> None:
         """Apply events to the market and pass them to the sink."""
+        for observe in self.observers:
+            observe(events)
         self.market.apply(events)
         self._sink(events)
 
@@ -163,6 +170,7 @@ class Simulation:
         decided: list[events_pb.Event] = []
         for events in self._driver.step(self._positions, now):
             self.apply(events)
+            self.react(events)
             decided += events
         if decided and self.policy.matching.HasField("scheduling"):
             self._keep_reservations(decided, now)

@@ -50,6 +50,8 @@ class RecordedReviews:
 
     def begin(self) -> None:
         """Schedule contests and requests for reviews."""
+        if self._actions:
+            self._simulation.observers.append(self._prepare)
         for action in self._actions:
             if isinstance(action, Opinion):
                 topic = action.about, action.role, action.kind, action.review_kind
@@ -60,10 +62,8 @@ class RecordedReviews:
             else:
                 self._simulation.schedule(action.time, Priority.REVIEW, partial(self._request, action))
 
-    def prepare(self, events: list[events_pb.Event]) -> None:
+    def _prepare(self, events: list[events_pb.Event]) -> None:
         """Schedule the recorded reactions to events that the market is about to apply."""
-        if not self._actions:
-            return
         for event in events:
             now = micros(event.time)
             for key in decisions_of(event):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from itertools import chain
 from typing import BinaryIO, NamedTuple
 
 import numpy as np
@@ -15,7 +14,8 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.job_model.schedule import schedule
-from dispatcher.market.travel.speeds import PROFILES, model_mps, pace
+from dispatcher.market.state.travel_models import Vehicles
+from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -93,6 +93,7 @@ class TraceReplay(Simulation):
         self._moved: set[str] = set()
         # Couriers with a job may get another one en route.
         self._shares = scenario.policy.matching.sharing.under_way
+        self._vehicles = Vehicles(scenario.policy.travel, day.travel)
         self._idle_time = IdleTime(self)
         self._is_judged = day.trace.metadata.judge is not None
         self.steps: list[Step] = []
@@ -119,10 +120,8 @@ class TraceReplay(Simulation):
         self._clients.begin()
         self._reviews.begin()
 
-    def apply(self, events: list[events_pb.Event]) -> None:
-        """Apply events, and let people react to them."""
-        self._reviews.prepare(events)
-        super().apply(events)
+    def react(self, events: list[events_pb.Event]) -> None:
+        """Let couriers consider the nudges that they get."""
         for event in events:
             if event.HasField("nudge_sent"):
                 nudge = event.nudge_sent.nudge
@@ -298,7 +297,7 @@ class TraceReplay(Simulation):
         if isinstance(travel, SimulatedRoads):
             travel = travel.on(PROFILES[profile.vehicle_type])
         _, seconds = travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
-        return seconds * pace(self.policy.travel, profile, model_mps(travel, now))
+        return seconds * self._vehicles.pace(profile, now)
 
     def _leg_factor(self, stop: Stop) -> float:
         model = self.scenario.behaviour.couriers.legs
@@ -419,7 +418,7 @@ class TraceReplay(Simulation):
 
     def _expected_us(self, courier: SimulatedCourier, now: int) -> int:
         """Return from when the market can plan with a courier. It expects the rest of a leg to take the usual time."""
-        if not (self._is_judged and courier.heading and courier.arrive_us > now):
+        if not (courier.heading and courier.arrive_us > now):
             return now
         return now + max(round((courier.arrive_us - now) / self._leg_factor(courier.heading)), 1)
 
@@ -434,19 +433,19 @@ class TraceReplay(Simulation):
         numbers = queries.courier_numbers(self.market, names)
         logged = queries.logged_positions_e7(self.market, numbers)
         couriers = [self._couriers[name] for name in names]
-        there_us = [self._expected_us(courier, now) for courier in couriers]
-        points = (c.at(c.arrive_us if at_us > now else now) for c, at_us in zip(couriers, there_us, strict=True))
-        places = np.fromiter(chain.from_iterable(points), np.float64, 2 * len(names))
-        latitude, longitude = to_e7_array(places).reshape(-1, 2).T
+        points = [c.at(max(c.arrive_us, now) if self._is_judged and c.heading else now) for c in couriers]
+        latitude, longitude = to_e7_array(np.array(points, np.float64)).T
         differ = (logged[0] != latitude) | (logged[1] != longitude)
-        in_ms = -((now - np.array(there_us, np.int64)) // 1000)  # rounded up
-        logged_us = queries.logged_position_times_us(self.market, numbers)
-        differ |= ((in_ms > 0) & (logged_us < there_us)) | (logged_us - 1000 >= there_us)
-        for at in (~differ).nonzero()[0].tolist():
-            if couriers[at].arrive_us <= there_us[at]:
-                self._moved.discard(names[at])
+        there_us, in_ms = [now] * len(names), None
+        if self._is_judged:
+            there_us = [self._expected_us(courier, now) for courier in couriers]
+            in_ms = -((now - np.array(there_us, np.int64)) // 1000)  # rounded up
+            logged_us = queries.logged_position_times_us(self.market, numbers)
+            differ |= ((in_ms > 0) & (logged_us < there_us)) | (logged_us - 1000 >= there_us)
+        self._moved -= {names[at] for at in (~differ).nonzero()[0].tolist() if couriers[at].arrive_us <= there_us[at]}
         order = differ.nonzero()[0][numbers[differ].argsort()]
-        return PositionDelta(numbers[order], latitude[order], longitude[order], in_ms[order] if in_ms.any() else None)
+        in_ms = in_ms[order] if in_ms is not None and in_ms.any() else None
+        return PositionDelta(numbers[order], latitude[order], longitude[order], in_ms)
 
 
 def new_replay(scenario: Scenario, *, keeps_jobs: bool, log: BinaryIO | None = None) -> tuple[Record, TraceReplay]:

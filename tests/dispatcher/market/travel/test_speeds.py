@@ -11,7 +11,7 @@ from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.queries.logged_trips import trips_of_log
-from dispatcher.market.travel.speeds import model_mps, pace
+from dispatcher.market.state.travel_models import Vehicles
 from geo.travel.models import one_great_circle_m
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -84,9 +84,9 @@ def test_one_courier_and_many_couriers_get_the_same_pace(by_vehicle: dict, trust
         bench.online(f"courier-{number}", vehicle_type=vehicle, speed_mps=speed_mps)
     bench.place(**PARCEL)
     in_round = bench.market.problem(PositionDelta.none(), bench.now).problem.couriers.pace
-    of_model_mps = model_mps(queries.travel(bench.market), bench.now)
+    vehicles = Vehicles(chosen.travel, queries.travel(bench.market))
     couriers = queries.couriers(bench.market).values()
-    assert in_round.tolist() == [pace(chosen.travel, courier.profile, of_model_mps) for courier in couriers]
+    assert in_round.tolist() == [vehicles.pace(courier.profile, bench.now) for courier in couriers]
 
 
 def test_fare_and_pay_do_not_depend_on_who_drives() -> None:
