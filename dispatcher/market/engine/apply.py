@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from operator import attrgetter, itemgetter
+from typing import Any
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
@@ -25,9 +26,9 @@ from dispatcher.money import accounts
 from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
-Record = TypeVar("Record")
 # For this long, a courier can report work on a job that they lost because their phone was silent.
 INTERRUPTED_US = 24 * 3600 * SECOND
+_TIME_US, _SECOND_ITEM = attrgetter("time_us"), itemgetter(1)
 _WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported", "job_handed_over"})
 
 
@@ -58,38 +59,35 @@ def _drop_old_records(state: MarketState) -> None:
 
     Set ``state.forget_us``, before which no other record can be old enough.
     """
-    memory_us = state.memory_us
-    before = state.time_us - memory_us
+    now_us, memory_us = state.time_us, state.memory_us
+    before = now_us - memory_us
     while state.ended and state.ended[0][0] < before:
         _, job_id = state.ended.popleft()
         state.jobs.pop(job_id, None)
         state.client_jobs.remove(job_id)
-    kept_us = min(PLACES_KEPT_US, span(state.policy.privacy.coarsen_after) or PLACES_KEPT_US)
+    places_us = min(PLACES_KEPT_US, span(state.policy.privacy.coarsen_after) or PLACES_KEPT_US)
+    # Records in order of time, the time of one, and how long it is kept
+    kinds: list[tuple[dict[Any, Any], Callable[[Any], int], int]] = [
+        *[(learned.groups, _TIME_US, places_us) for learned in state.learned_times.values()],
+        (state.interrupted, lambda job: micros(job.time), INTERRUPTED_US),
+        (state.rated, _SECOND_ITEM, memory_us),
+        (state.requests, _TIME_US, memory_us),
+        (state.erasures, _SECOND_ITEM, memory_us),
+        (state.closed_offers, _TIME_US, memory_us),
+    ]
     # Records added from now on are newer than all that are kept.
     state.forget_us = min(
-        *(
-            _drop_before(learned.groups, lambda group: group.time_us, state.time_us - kept_us, state.time_us) + kept_us
-            for learned in state.learned_times.values()
-        ),
-        _drop_before(state.interrupted, lambda job: micros(job.time), state.time_us - INTERRUPTED_US, state.time_us)
-        + INTERRUPTED_US,
-        (state.ended[0][0] if state.ended else state.time_us) + memory_us,
-        (state.series.drop_ended(before) or state.time_us) + memory_us,
-        _drop_before(state.rated, lambda rating: rating[1], before, state.time_us) + memory_us,
-        _drop_before(state.requests, lambda request: request.time_us, before, state.time_us) + memory_us,
-        _drop_before(state.erasures, lambda erasure: erasure[1], before, state.time_us) + memory_us,
-        _drop_before(state.closed_offers, lambda offer: offer.time_us, before, state.time_us) + memory_us,
+        now_us + min(places_us, INTERRUPTED_US),
+        (state.ended[0][0] if state.ended else now_us) + memory_us,
+        (state.series.drop_ended(before) or now_us) + memory_us,
     )
-
-
-def _drop_before(records: dict[Any, Record], time_of: Callable[[Record], int], before_us: int, now_us: int) -> int:
-    """Drop records from before ``before_us``; the oldest are first. Return the time of the oldest one left, or now."""
-    while records:
-        name, oldest = next(iter(records.items()))
-        if time_of(oldest) >= before_us:
-            return time_of(oldest)
-        del records[name]
-    return now_us
+    for records, time_of, kept_us in kinds:
+        while records:
+            oldest = next(iter(records))
+            if (end_us := time_of(records[oldest]) + kept_us) >= now_us:
+                state.forget_us = min(state.forget_us, end_us)
+                break
+            del records[oldest]
 
 
 _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(

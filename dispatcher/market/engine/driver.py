@@ -19,6 +19,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market.engine.market import Market
+from dispatcher.market.job_model.stops import NEVER
 from dispatcher.market.rounds import surge
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.deadlines import Due
@@ -114,8 +115,6 @@ class Driver:
         self._futile: Hashable = None
         self._check_us = 0
         self._presence = Presence()
-        # Cache: the state's sequence, and the time of the next deadline at that sequence.
-        self._next_due: tuple[int, int | None] = (-1, None)
         # Queues on the log stay as they are until positions show otherwise.
         state = market.state
         for index, name in enumerate(state.zones.queue_names):
@@ -146,14 +145,13 @@ class Driver:
             case Chore.CONTACT:
                 return checks or bool(state.silent)
             case Chore.DUE:
-                due_us = self._market.next_due(set_aside.deadlines) if set_aside else self._next_due_us()
-                return due_us is not None and due_us <= now_us
+                return self._next_due_us(now_us + 1, set_aside) <= now_us
             case Chore.SURGE:
-                return self._market.surge_is_due(now_us) or (checks and bool(state.advice))
+                return surge.is_due(state, now_us) or (checks and bool(state.advice))
             case Chore.SILENCE:
                 return checks and state.policy.couriers.HasField("silence_limit")
             case Chore.ZONE_QUEUES:
-                return checks and self._has_queues()
+                return now_us >= self._periodic_us()[1]
 
     def end_step(self, now_us: int) -> None:
         """Record that all work that was due has been carried out."""
@@ -190,10 +188,12 @@ class Driver:
         state = self._market.state
         if state.silent:
             return 0
-        times = [self._check_us, self._market.next_due()]
-        if state.surge_tick_us is not None and not surge.is_quiet(state, now_us):
-            times.append(state.surge.time_us + state.surge_tick_us)
-        return min(time for time in times if time is not None)
+        tick_us = (
+            NEVER
+            if state.surge_tick_us is None or surge.is_quiet(state, now_us)
+            else state.surge.time_us + state.surge_tick_us
+        )
+        return self._next_due_us(min(self._check_us, tick_us))
 
     def has_matches_to_make(self) -> bool:
         """Return whether a job waits for an offer or for an answer, so that a round can decide something."""
@@ -211,37 +211,41 @@ class Driver:
         ``rounds_after_us``: rounds up to this time do not count.
         """
         state = self._market.state
-        times = [self._next_due_us()]
-        if state.surge_tick_us is not None:
-            times.append(state.surge.time_us + state.surge_tick_us)
-        if self._has_queues():
-            times.append(self._check_us)
-        if state.queue or state.offers:
-            times.append(self._next_round_us(max(now_us, rounds_after_us)))
-        return min([time for time in times if time is not None and time > now_us], default=None)
+        next_us = self._next_round_us(max(now_us, rounds_after_us)) if state.queue or state.offers else NEVER
+        for at_us in self._periodic_us():
+            if now_us < at_us < next_us:
+                next_us = at_us
+        if (due_us := self._next_due_us(next_us)) > now_us:
+            next_us = due_us
+        return None if next_us == NEVER else next_us
 
     def quiet_until_us(self) -> int:
         """Return a market time before which neither work nor a round is due, if no event is applied before.
 
         Like ``next_us``, it assumes that couriers never fall silent. It is faster, but may return too early a time.
         """
-        state, window_end_us = self._market.state, self._window_end_us()
-        surge_us = window_end_us if state.surge_tick_us is None else state.surge.time_us + state.surge_tick_us
-        check_us = self._check_us if self._has_queues() else window_end_us
-        return min(window_end_us, surge_us, check_us, state.due.earliest_us(window_end_us))
+        return min(self._window_end_us(), *self._periodic_us(), self._market.state.due.earliest_us(NEVER))
 
-    def _next_due_us(self) -> int | None:
-        """Return the market time of the next deadline, or None. Only an event can change it."""
-        sequence = self._market.state.sequence
-        if sequence != self._next_due[0]:
-            self._next_due = sequence, self._market.next_due()
-        return self._next_due[1]
+    def _periodic_us(self) -> tuple[int, int]:
+        """Return the market time of the next surge tick, and of the next check of queues; NEVER without them.
+
+        A queue can be left over from a removed zone.
+        """
+        state = self._market.state
+        tick_us = NEVER if state.surge_tick_us is None else state.surge.time_us + state.surge_tick_us
+        return tick_us, self._check_us if state.zones.queue_names or state.zone_queues else NEVER
+
+    def _next_due_us(self, limit_us: int, set_aside: SetAside = NOTHING) -> int:
+        """Return the market time of the next deadline, or ``limit_us`` if none comes before it."""
+        state = self._market.state
+        due_us = state.next_due(set_aside.deadlines) if state.due.earliest_us(NEVER) < limit_us else None
+        return limit_us if due_us is None else min(due_us, limit_us)
 
     # --- rounds
 
     def round_is_due(self, now_us: int) -> bool:
         """Return whether a batch window has ended and no round has begun since."""
-        return not self.until_round_us(now_us)
+        return now_us >= self._window_end_us()
 
     def until_round_us(self, now_us: int) -> int:
         """Return the microseconds until the batch window ends, or 0 if it has ended."""
@@ -273,7 +277,7 @@ class Driver:
         serve would let the log grow for ever.
         """
         candidates, before, self._futile = assignment.candidates, self._futile, None
-        if not len(candidates) and not candidates.truncated.size:
+        if not candidates.courier.size and not candidates.truncated.size:
             self._futile = round_.job_ids, round_.numbers.tobytes(), round_.set_aside, candidates.removed.tobytes()
             if self._futile == before:
                 return []
@@ -370,11 +374,6 @@ class Driver:
         grace_ms = span(state.policy.queues.exit_grace) // 1000
         counted = self._presence.observe(numbers, zones, now_us // 1000, grace_ms)
         return self._market.decide(Command(commands.ObserveQueues(numbers=numbers, zones=counted)), now_us)
-
-    def _has_queues(self) -> bool:
-        """Return whether there is a queue zone, or a queue left over from a removed zone."""
-        state = self._market.state
-        return bool(state.zones.queue_names or state.zone_queues)
 
     def _inputs(self, positions: PositionSource, now_us: int, given: SetAside) -> tuple[PositionDelta, SetAside]:
         """Return the positions to use, and what to leave out, including couriers whose position is too old."""

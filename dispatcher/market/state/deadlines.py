@@ -68,10 +68,10 @@ class DueEntries:
         """Return the market time of the next entry, or None. ``skip``: entries (kind, name) to leave out."""
         skipped = []
         while self._rows:
-            entry = _entry(self._rows[0])
-            if entry[1:] in skip:
+            at_us, kind, _, name = self._rows[0]
+            if (kind, name) in skip:
                 skipped.append(heapq.heappop(self._rows))
-            elif applies(entry):
+            elif applies((at_us, kind, name)):
                 break
             else:
                 heapq.heappop(self._rows)
@@ -88,11 +88,11 @@ class DueEntries:
         while visit:
             index = visit.pop()
             if index < len(self._rows) and self._rows[index][0] <= now_us:
-                entry = _entry(self._rows[index])
-                if entry[1:] not in skip and applies(entry):
+                at_us, kind, _, name = self._rows[index]
+                if (kind, name) not in skip and applies((at_us, kind, name)):
                     found.append(self._rows[index])
                 visit += [2 * index + 1, 2 * index + 2]
-        return list(dict.fromkeys(_entry(row) for row in sorted(found)))
+        return list(dict.fromkeys((at_us, kind, name) for at_us, kind, _, name in sorted(found)))
 
     def rename(self, person_id: str, pseudonym: str) -> None:
         """Replace the id of an erased person."""
@@ -103,8 +103,3 @@ class DueEntries:
                 changed = True
         if changed:
             heapq.heapify(self._rows)
-
-
-def _entry(row: _Row) -> DueEntry:
-    at_us, kind, _order, name = row
-    return at_us, kind, name
