@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -14,6 +15,7 @@ Floats = npt.NDArray[np.float64]
 Ints = npt.NDArray[np.int64]
 # Latitude and longitude in degrees, or y and x on a plane.
 Point = tuple[float, float]
+Whole = TypeVar("Whole", int, Ints)
 
 # The greatest position in degrees or metres, so that the difference of two fixed-point values fits into int64.
 FARTHEST = 4e11
@@ -52,11 +54,10 @@ def from_e7_array(values: Ints) -> Floats:
     return values / E7
 
 
-def on_grid_e7(values: Ints, decimals: int) -> Ints:
+def on_grid_e7(values: Whole, decimals: int) -> Whole:
     """Return fixed-point values, any shape, rounded to decimals of a degree. Two decimals are about 1 km."""
-    grid = E7 // 10**decimals
-    rounded: Ints = (values + grid // 2) // grid * grid
-    return rounded
+    grid: int = E7 // 10**decimals
+    return (values + grid // 2) // grid * grid
 
 
 def position_keys(latitude: Floats, longitude: Floats) -> Ints:
@@ -82,10 +83,9 @@ def whole_numbers(column: str, values: Sequence[int], low: int = INT64.min, high
 def whole_columns(columns: Mapping[str, Sequence[int]], bounds: Mapping[str, tuple[int, int]]) -> dict[str, Ints]:
     """Return ``whole_numbers`` of each column that ``bounds`` names. The columns have equal lengths."""
     table = np.array([columns[name] for name in bounds])
-    if table.dtype == np.int64 and table.size:
-        extremes = zip(bounds.values(), table.min(axis=1).tolist(), table.max(axis=1).tolist(), strict=True)
-        if all(low <= least and most <= high for (low, high), least, most in extremes):
-            return dict(zip(bounds, table, strict=True))
+    limits = np.array(list(bounds.values()))
+    if table.dtype == np.int64 and not np.count_nonzero((table < limits[:, :1]) | (table > limits[:, 1:])):
+        return dict(zip(bounds, table, strict=True))
     return {name: whole_numbers(name, columns[name], low, high) for name, (low, high) in bounds.items()}
 
 

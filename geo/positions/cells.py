@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from math import pi, sqrt
 
 import h3
@@ -18,7 +19,7 @@ NEIGHBOURS = 6
 
 def area_cell(latitude: float, longitude: float) -> str:
     """Return the name of the H3 cell that is shown instead of an exact position."""
-    return str(h3.latlng_to_cell(latitude, longitude, AREA_RESOLUTION))
+    return cell_name(cell_at(latitude, longitude, AREA_RESOLUTION))
 
 
 def square_at(point: Point, decimals: int) -> int:
@@ -27,6 +28,7 @@ def square_at(point: Point, decimals: int) -> int:
     return round(point[0] * scale) * 400 * scale + round(point[1] * scale)
 
 
+@lru_cache(maxsize=8192)  # forecasts, measures and each surge tick ask for the cell of the same stop
 def cell_at(latitude: float, longitude: float, resolution: int) -> int:
     """Return the H3 cell of a point in degrees, as a number."""
     return int(h3_int.latlng_to_cell(latitude, longitude, resolution))
@@ -52,7 +54,7 @@ def radius_m(cell: int) -> float:
 
 def cell_name(cell: int) -> str:
     """Return the name of an H3 cell: its number in hexadecimal."""
-    return str(h3_int.int_to_str(cell))
+    return f"{cell:x}"
 
 
 def outline_of(name: str) -> list[tuple[float, float]]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 from enum import IntEnum
-from functools import lru_cache
-from math import asin, ceil, cos, radians, sin, sqrt
+from functools import cached_property, lru_cache
+from math import asin, ceil, cos, pi, sin, sqrt
 from typing import Protocol
 
 import numpy as np
@@ -15,6 +15,7 @@ from geo.units import Floats
 
 HOURS = 24
 EARTH_RADIUS_M = 6_371_008.8  # mean radius, IUGG
+_RADIANS_PER_DEGREE = pi / 180
 _END_OF_CALENDAR_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
 
 
@@ -62,7 +63,7 @@ class TravelTime(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class StraightLine:
     """The great-circle distance times ``circuity``, at one speed or at 24 speeds by the hour in ``zone`` (m/s)."""
 
@@ -72,10 +73,12 @@ class StraightLine:
     half_dropoff_service_s: float = 0.0
     zone: tzinfo = field(default=UTC, compare=False)
 
+    @cached_property
+    def _constant_mps(self) -> float | None:
+        return self.speeds_mps[0] if len(self.speeds_mps) == 1 else None
+
     def speed(self, at_s: float) -> float:
-        if len(self.speeds_mps) == 1:
-            return self.speeds_mps[0]
-        return self.speeds_mps[local_hour(at_s, self.zone)]
+        return self.speeds_mps[local_hour(at_s, self.zone) if self._constant_mps is None else 0]
 
     def legs(
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
@@ -85,7 +88,7 @@ class StraightLine:
 
     def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:
         metres = one_great_circle_m(from_lat, from_lng, to_lat, to_lng) * self.circuity
-        return metres, metres / self.speed(at_s)
+        return metres, metres / (self._constant_mps or self.speed(at_s))
 
     def embed(self, lat: Floats, lng: Floats) -> Floats:
         """Return points on the sphere. Their distance through the sphere grows with the great-circle distance."""
@@ -156,9 +159,10 @@ def local_hour(at_s: float, zone: tzinfo) -> int:
 @lru_cache(maxsize=8192)  # each step of a job asks for the same few legs again
 def one_great_circle_m(from_lat: float, from_lng: float, to_lat: float, to_lng: float) -> float:
     """Return ``great_circle_m`` of two points."""
-    lat_1, lat_2 = radians(from_lat), radians(to_lat)
-    chord = sin((lat_2 - lat_1) / 2) ** 2 + cos(lat_1) * cos(lat_2) * sin(radians(to_lng - from_lng) / 2) ** 2
-    return 2 * EARTH_RADIUS_M * asin(sqrt(min(chord, 1.0)))
+    lat_1, lat_2 = from_lat * _RADIANS_PER_DEGREE, to_lat * _RADIANS_PER_DEGREE
+    east = (to_lng - from_lng) * _RADIANS_PER_DEGREE
+    chord = sin((lat_2 - lat_1) / 2) ** 2 + cos(lat_1) * cos(lat_2) * sin(east / 2) ** 2
+    return 2 * EARTH_RADIUS_M * asin(1.0 if chord > 1 else sqrt(chord))
 
 
 def great_circle_m(from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> Floats:

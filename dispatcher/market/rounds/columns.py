@@ -10,7 +10,7 @@ import numpy as np
 
 from dispatcher.core.times import SECOND
 from dispatcher.market.job_model.stops import NEVER
-from dispatcher.market.state.couriers import NOWHERE, OPEN_ENDED
+from dispatcher.market.state.couriers import OPEN_ENDED
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rounds import INTEGER_COLUMNS, QueuedJob, QueuedStop
@@ -52,8 +52,7 @@ def skill_columns(needs: Sequence[frozenset[str]], offers: Sequence[frozenset[st
 
     A skill that no courier has gets no bit, so that clients cannot slow a round down with invented skills.
     """
-    wanted = set().union(*needs)
-    found = wanted.intersection(set().union(*offers)) if wanted else set()
+    found = set().union(*needs).intersection(set().union(*offers))
     place = {skill: index for index, skill in enumerate(sorted(found))}
     words = -(-len(place) // SKILLS_PER_WORD)
     unmet = np.fromiter((len(skills - found) if skills else 0 for skills in needs), np.int64, len(needs))
@@ -63,11 +62,10 @@ def skill_columns(needs: Sequence[frozenset[str]], offers: Sequence[frozenset[st
 def _bits(rows: Sequence[frozenset[str]], place: dict[str, int], words: int) -> Masks:
     """Return the bit sets, shape (rows, words), int64."""
     bits = np.zeros((len(rows), words), np.int64)
-    if words:
-        set_ = [(row, place[skill]) for row, skills in enumerate(rows) for skill in skills if skill in place]
-        row, bit = np.array(set_, np.int64).reshape(-1, 2).T
-        # Each bit occurs once, so the sum is the union.
-        np.add.at(bits, (row, bit // SKILLS_PER_WORD), np.left_shift(1, bit % SKILLS_PER_WORD))
+    set_ = [(row, place[skill]) for row, skills in enumerate(rows) for skill in skills if skill in place]
+    row, bit = np.array(set_, np.int64).reshape(-1, 2).T
+    # Each bit occurs once, so the sum is the union.
+    np.add.at(bits, (row, bit // SKILLS_PER_WORD), np.left_shift(1, bit % SKILLS_PER_WORD))
     return bits
 
 
@@ -155,12 +153,10 @@ def courier_columns(
     latitude_e7, longitude_e7, start_us = latitude_e7[numbers], longitude_e7[numbers], there_us[numbers]
     has_jobs = columns.jobs[numbers] > 0
     later = has_jobs & ~sharing
-    if np.count_nonzero(later):
-        ending = numbers[later]
+    if (ending := numbers[later]).size:
         latitude_e7[later], longitude_e7[later] = columns.end_latitude_e7[ending], columns.end_longitude_e7[ending]
         start_us[later] = columns.end_us[ending]
     shift_end = columns.shift_end_us[numbers]
-    homes = _destinations(state, numbers)
     zone, rank = _queue_places(state, numbers)
     reserved = _reserved(state, numbers, now_us)
     return Couriers(
@@ -180,8 +176,8 @@ def courier_columns(
         profile=profiles(state, numbers),
         free_later=later,
         income_gap=_income_gap(state, numbers, now_us),
-        destination_latitude=homes[0],
-        destination_longitude=homes[1],
+        destination_latitude=columns.home_latitude[numbers],
+        destination_longitude=columns.home_longitude[numbers],
         reserved_in_s=reserved[0],
         reserved_latitude=reserved[1],
         reserved_longitude=reserved[2],
@@ -189,17 +185,6 @@ def courier_columns(
         queue_rank=rank,
         plans=_plan_columns(state, numbers, sharing, now_us),
     )
-
-
-def _destinations(state: MarketState, numbers: Ints) -> tuple[Floats, Floats]:
-    """Return the latitude and longitude of each courier's destination, or NaN, shape (n,) each."""
-    latitude_e7 = state.columns.home_latitude_e7[numbers]
-    rows = (latitude_e7 != NOWHERE).nonzero()[0]
-    latitude, longitude = np.full((2, numbers.size), np.nan)
-    if rows.size:
-        latitude[rows] = from_e7_array(latitude_e7[rows])
-        longitude[rows] = from_e7_array(state.columns.home_longitude_e7[numbers[rows]])
-    return latitude, longitude
 
 
 def _reserved(state: MarketState, numbers: Ints, now_us: int) -> tuple[Floats, Floats, Floats]:
@@ -218,14 +203,12 @@ def _reserved(state: MarketState, numbers: Ints, now_us: int) -> tuple[Floats, F
 def _income_gap(state: MarketState, numbers: Ints, now_us: int) -> Floats:
     """Return 1 - (hourly pay of the courier's shift / hourly pay of all couriers), at least 0, shape (n,)."""
     columns = state.columns
-    if not numbers.size:
-        return np.zeros(0)
     hours = np.maximum(now_us - columns.online_us[numbers], SECOND) / (3600 * SECOND)
     pay = columns.shift_pay[numbers].astype(np.float64)
-    market = pay.sum() / hours.sum()
+    market = pay.sum() / hours.sum() if numbers.size else 0
     if market <= 0:
         return np.zeros(numbers.size)
-    gap: Floats = np.clip(1 - pay / hours / market, 0, 1)
+    gap: Floats = np.minimum(np.maximum(1 - pay / hours / market, 0), 1)
     return gap
 
 
@@ -283,12 +266,13 @@ def _plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int
     )
 
 
-def skills_of(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> list[frozenset[str]]:
-    """Return the skills of each courier, shape (n,). They are empty if no job needs a skill."""
-    if not any(row.skills for row in queue.values()):
-        return [NO_SKILLS] * numbers.size
-    known = state.columns.skills
-    return [known.get(number, NO_SKILLS) for number in numbers.tolist()]
+def skills_of(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> SkillColumns:
+    """Return the skills that the jobs need, and which of them the couriers have."""
+    needs = [row.skills for row in queue.values()]
+    if not any(needs):
+        unmet = np.zeros(len(needs), np.int64)
+        return SkillColumns(np.zeros((unmet.size, 0), np.int64), np.zeros((numbers.size, 0), np.int64), unmet)
+    return skill_columns(needs, [state.columns.skills.get(number, NO_SKILLS) for number in numbers.tolist()])
 
 
 def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int) -> Exclusions:

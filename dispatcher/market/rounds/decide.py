@@ -163,7 +163,7 @@ def pickup_queries(state: MarketState, round_: Round, assignment: Assignment) ->
 
 def chosen_edges(assignment: Assignment) -> list[int]:
     """Return the chosen edges that become offers, in the order of their first jobs."""
-    return list(dict.fromkeys(edge for edge in assignment.edge[~assignment.held].tolist() if edge != MISSING))
+    return list(dict.fromkeys(assignment.edge[assignment.matched & ~assignment.held].tolist()))
 
 
 def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possible: list[int]) -> dict[int, list[int]]:
@@ -189,6 +189,8 @@ def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possib
 
 def still_possible(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
     """Return whether the jobs and the courier of an edge have not changed since the round was opened."""
+    if state.sequence == round_.state_sequence:
+        return True
     courier = assignment.candidates.courier.item(edge)
     number = round_.numbers.item(courier)
     for job in assignment.candidates.members(edge):
@@ -215,7 +217,7 @@ def outcome(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str,
     A job is planned if the round has chosen its courier, but the offer can wait.
     """
     offered = assignment.matched & ~assignment.held
-    assigned = np.where(offered, round_.numbers[np.where(offered, assignment.courier, 0)], 0)
+    assigned = round_.numbers[assignment.courier] * offered
     later = np.where(assignment.held, assignment.courier, assignment.planned)
     jobs = (later != MISSING).nonzero()[0].tolist()
     return assigned.tolist(), {round_.job_ids[job]: round_.numbers.item(later.item(job)) for job in jobs}

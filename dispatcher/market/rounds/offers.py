@@ -95,10 +95,16 @@ def fill_alternatives(
     reason: offer_pb.OfferReason, state: MarketState, round_: Round, assignment: Assignment, offered: Sequence[int]
 ) -> None:
     """Add the best couriers who get no offer of the job. ``offered``: the edges that become its offers."""
-    job = assignment.candidates.jobs.item(offered[0], 0)
-    others = assignment.alternatives(job, ALTERNATIVES_KEPT + len(offered) - 1).tolist()
-    for other in [edge for edge in others if edge not in offered[1:]][:ALTERNATIVES_KEPT]:
-        _fill_alternative(reason.alternatives.add(), state, round_, assignment, other)
+    candidates = assignment.candidates
+    others = assignment.alternatives(candidates.jobs.item(offered[0], 0), ALTERNATIVES_KEPT + len(offered) - 1)
+    for edge in [edge for edge in others.tolist() if edge not in offered[1:]][:ALTERNATIVES_KEPT]:
+        alternative, courier = reason.alternatives.add(), candidates.courier.item(edge)
+        alternative.courier_id = state.columns.ids[round_.numbers[courier]]
+        alternative.cost = candidates.cost.item(edge)
+        set_span(alternative.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
+        if (chosen_edge := assignment.edge_of_courier[courier]) != MISSING:
+            alternative.chosen_for_job_id = round_.job_ids[candidates.jobs[chosen_edge, 0]]
+        add_terms(alternative, candidates, edge)
 
 
 def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
@@ -199,20 +205,6 @@ def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: C
     for name, cost in compress(zip(TERMS, costs, strict=True), costs):
         term = terms.add()
         term.name, term.cost = name, cost
-
-
-def _fill_alternative(
-    alternative: offer_pb.Alternative, state: MarketState, round_: Round, assignment: Assignment, edge: int
-) -> None:
-    candidates = assignment.candidates
-    courier = candidates.courier.item(edge)
-    chosen_edge = assignment.edge_of_courier.item(courier)
-    alternative.courier_id = state.columns.ids[round_.numbers.item(courier)]
-    alternative.cost = candidates.cost.item(edge)
-    set_span(alternative.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
-    if chosen_edge != MISSING:
-        alternative.chosen_for_job_id = round_.job_ids[candidates.jobs.item(chosen_edge, 0)]
-    add_terms(alternative, candidates, edge)
 
 
 def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_pb.Offer:

@@ -13,7 +13,7 @@ import numpy as np
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.times import SECOND, span
 from dispatcher.market.job_model.stops import MOST_STOPS, StopKey
-from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
+from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skills_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rounds import QueuedJob
@@ -125,7 +125,7 @@ def problem_of(
     ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs.
     """
     queue, floor = state.queue if queue is None else queue, state.policy.floor
-    skills = skill_columns([row.skills for row in queue.values()], skills_of(state, queue, numbers))
+    skills = skills_of(state, queue, numbers)
     return Problem(
         jobs=job_columns(queue, skills, now_us),
         couriers=courier_columns(state, numbers, sharing, moved, skills.held, now_us),

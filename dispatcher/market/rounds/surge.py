@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
 from functools import cache, partial
-from itertools import takewhile
 from typing import NamedTuple
 
 import numpy as np
@@ -41,25 +40,27 @@ from gig.v1 import types_pb2 as types_pb
 # --- Demand: recent and waiting jobs that their clients back, and that a courier could do
 
 
-def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> Iterator[job_pb.Job]:
-    """Yield each job that counts as demand once, in no particular order. ``unbacked``: from ``unbacked_jobs``.
+def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[job_pb.Job]:
+    """Return each job that counts as demand once, in no particular order. ``unbacked``: from ``unbacked_jobs``.
 
     A job counts while it waits. If a courier takes it, it counts until the policy's window has passed since it joined
     the queue. Quotes, scheduled jobs, and jobs that have ended without being completed never count.
     """
     since_us = now_us - span(state.policy.surge.demand_window)
     has_vehicle = cache(lambda needs: _has_vehicle(state, needs))
-    for active in state.client_jobs.groups(state.jobs)[Group.ACTIVE].values():
-        for job_id in active:
-            job, row = state.jobs[job_id], state.queue.get(job_id)
-            if job_id in unbacked or (row and (_is_too_late(state, job, now_us) or not has_vehicle(_needs(row)))):
-                continue
-            if job.state in lifecycle.WAITING or micros(job.queue_time) >= since_us:
-                yield job
-    ended = takewhile(lambda entry: entry[0] >= since_us, reversed(state.ended))
-    for job in filter(None, map(state.jobs.get, {job_id for _, job_id in ended})):
-        if job.state == lifecycle.COMPLETED and micros(job.queue_time) >= since_us:
-            yield job
+    hopeless = {
+        job_id
+        for job_id, row in state.queue.items()
+        if _is_too_late(state, state.jobs[job_id], now_us) or not has_vehicle(_needs(row))
+    }
+    active = set[str]().union(*state.client_jobs.groups(state.jobs)[Group.ACTIVE].values())
+    jobs = {job_id: state.jobs[job_id] for job_id in active.difference(unbacked, hopeless)}
+    for end_us, job_id in reversed(state.ended):
+        if end_us < since_us:
+            break
+        if job_id in state.jobs and state.jobs[job_id].state == lifecycle.COMPLETED:
+            jobs[job_id] = state.jobs[job_id]
+    return [job for job in jobs.values() if job.state in lifecycle.WAITING or micros(job.queue_time) >= since_us]
 
 
 class _Needs(NamedTuple):
@@ -114,7 +115,7 @@ def is_quiet(state: MarketState, now_us: int) -> bool:
     """Return whether ticks have no effect before the next event: there is no demand, supply, surge or nudge."""
     if state.queue or state.offers or state.nudges or state.surge.cells.size or state.columns.online_numbers().size:
         return False
-    return not state.departed and next(demand(state, (), now_us), None) is None
+    return not state.departed and not demand(state, (), now_us)
 
 
 def update_surge(
@@ -141,14 +142,12 @@ def _supply_cells(
     """
     columns, policy = state.columns, state.policy.surge
     latitude, longitude = columns.positions_with(moved)
-    free = np.concatenate([columns.available_numbers(), spare_couriers(state), _occupied_by(state, unbacked)])
-    free = set_aside.present(np.unique(free))
-    busy = set_aside.present(np.setdiff1d(columns.en_route_numbers(), free))
-    soon = busy[columns.end_us[busy] <= now_us + span(policy.supply_horizon)]
-    at = np.concatenate([latitude[free], columns.end_latitude_e7[soon]])
-    along = np.concatenate([longitude[free], columns.end_longitude_e7[soon]])
-    numbers = np.concatenate([free, soon])
-    cells = state.cell_cache.of(numbers, from_e7_array(at), from_e7_array(along), policy.resolution)
+    is_free = columns.available > 0
+    is_free[spare_couriers(state)] = is_free[_occupied_by(state, unbacked)] = True
+    soon = (columns.en_route > 0) & (columns.end_us <= now_us + span(policy.supply_horizon)) & ~is_free
+    latitude[soon], longitude[soon] = columns.end_latitude_e7[soon], columns.end_longitude_e7[soon]
+    numbers = set_aside.present((is_free | soon).nonzero()[0])
+    cells = state.cell_cache.of(numbers, latitude[numbers] / E7, longitude[numbers] / E7, policy.resolution)
     departed = [
         cell
         for number, cell in state.departed.items()

@@ -38,11 +38,11 @@ class CourierColumns:
       NOWHERE if it is not known
     - ``free_us``: since when the courier is free; ``shift_end_us``: planned end of the shift, or OPEN_ENDED
     - ``vehicle``: bit of the vehicle type; ``persons``, ``parcels``, ``weight_g``: capacity
-    - ``stated_mps``: the speed that the courier has stated, or 0; float64, while all other columns are int64
+    - ``stated_mps``: the speed that the courier has stated, or 0
     - ``available``: 1 if free for an offer; ``en_route``: 1 with jobs in progress and no open offer; ``has_offer``: 1
       with an open offer and no job in progress; ``jobs``: number of jobs in progress
     - ``end_us``, ``end_latitude_e7``, ``end_longitude_e7``: when and where the plan ends
-    - ``home_latitude_e7``, ``home_longitude_e7``: destination that the courier has set, or NOWHERE
+    - ``home_latitude``, ``home_longitude``: destination that the courier has set, in degrees, or NaN
     - ``online_us``, ``shift_pay``: start and earnings (minor units) of the shift
     - ``may_reorder``: 1 if new stops may come between accepted ones
     - ``reserved_us``, ``reserved_latitude_e7``, ``reserved_longitude_e7``: when and where the courier's next reserved
@@ -68,8 +68,8 @@ class CourierColumns:
     end_us: Ints
     end_latitude_e7: Ints
     end_longitude_e7: Ints
-    home_latitude_e7: Ints
-    home_longitude_e7: Ints
+    home_latitude: Floats
+    home_longitude: Floats
     online_us: Ints
     shift_pay: Ints
     may_reorder: Ints
@@ -85,8 +85,8 @@ class CourierColumns:
         self.plans: dict[int, Floats] = {}
 
     def _grow(self, rows: int) -> None:
-        for name in CourierColumns.__annotations__:
-            column = np.zeros(rows, np.float64 if name == "stated_mps" else np.int64)
+        for name, kind in CourierColumns.__annotations__.items():
+            column = np.zeros(rows, np.float64 if kind == "Floats" else np.int64)
             before = getattr(self, name, column[:0])
             column[: before.size] = before
             setattr(self, name, column)
@@ -138,8 +138,8 @@ class CourierColumns:
     def set_home(self, number: int, courier: courier_pb.Courier) -> None:
         """Update the destination that the courier has set, or none."""
         home = courier.destination if courier.HasField("destination") else None
-        self.home_latitude_e7[number] = NOWHERE if home is None else to_e7(home.latitude)
-        self.home_longitude_e7[number] = NOWHERE if home is None else to_e7(home.longitude)
+        self.home_latitude[number] = np.nan if home is None else to_e7(home.latitude) / E7
+        self.home_longitude[number] = np.nan if home is None else to_e7(home.longitude) / E7
 
     def set_plan(self, number: int, end: Point | None, end_us: int) -> None:
         """Update where and when the plan ends; ``end`` None: the courier has no plan."""
@@ -274,14 +274,14 @@ class Clock:
 
     def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
         """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
-        passed = max(at_us - self.counted_until_us, 0)
-        phase = PHASE_OF.get(state)
-        if phase is not None:
-            self.shift_us[phase] += passed
-            if phase != WAITING:
+        if at_us <= self.counted_until_us:
+            return
+        passed, self.counted_until_us = at_us - self.counted_until_us, at_us
+        if state in PHASE_OF:
+            self.shift_us[PHASE_OF[state]] += passed
+            if PHASE_OF[state] != WAITING:
                 self.engaged_us += passed
                 self.unchecked_us += passed
-        self.counted_until_us += passed
 
     def engaged_until(self, state: courier_pb.CourierState, now_us: int) -> int:
         """Return the engaged time of the pay period, including the current phase."""

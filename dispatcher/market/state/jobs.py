@@ -123,14 +123,12 @@ class StopDelays:
 
     def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:
         """Count the waits up to now. Then replace the open stops of courier ``number`` with ``stops``."""
-        passed_s = max(now_us - self.as_of_us, 0) / SECOND
-        if passed_s and (self.stops or any(self.spare_s2) or any(self.added_s)):
+        if now_us > self.as_of_us:
+            passed_s, self.as_of_us = (now_us - self.as_of_us) / SECOND, now_us
             fading = 0.5 ** (passed_s / HALF_LIFE_S)
-            spares = zip(self.spare_s2, self.open_s, strict=True)
-            self.spare_s2 = [fading * spare + open_s * passed_s for spare, open_s in spares]
-            self.added_s = [fading * added for added in self.added_s]
-        if passed_s:
-            self.as_of_us = now_us
+            for kind, open_s in enumerate(self.open_s):
+                self.spare_s2[kind] = fading * self.spare_s2[kind] + open_s * passed_s
+                self.added_s[kind] *= fading
         for stop in self.stops.pop(number, ()):
             self.open_s[stop.kind] -= stop.spare_s
         for stop in stops:

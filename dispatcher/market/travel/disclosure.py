@@ -7,10 +7,8 @@ time that is computed from them. Every figure for a client therefore starts from
 from __future__ import annotations
 
 from dataclasses import replace
-from math import ceil
+from math import ceil, isnan
 from typing import NamedTuple
-
-import numpy as np
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.market.job_model import lifecycle
@@ -20,7 +18,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.policy.defaults import home_m
 from geo.travel.models import one_great_circle_m
-from geo.units import Point, from_e7, on_grid_e7, to_e7
+from geo.units import E7, Point, on_grid_e7, to_e7
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import tracking_pb2 as tracking_pb
 from matching.problem import Couriers
@@ -114,15 +112,15 @@ def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
     """
     columns, number = state.columns, state.courier_index[courier_id]
     start = columns.start_latitude_e7.item(number), columns.start_longitude_e7.item(number)
-    destination = columns.home_latitude_e7.item(number), columns.home_longitude_e7.item(number)
-    homes = (_rounded(*home, START_DECIMALS) for home in (start, destination) if home[0] != NOWHERE)
+    homes = [_rounded(*start, START_DECIMALS)]
+    if not isnan(latitude := columns.home_latitude.item(number)):
+        homes.append(_rounded(to_e7(latitude), to_e7(columns.home_longitude.item(number)), START_DECIMALS))
     reach_m = home_m(state.policy) + _error_m(START_DECIMALS)
     return start[0] == NOWHERE or any(one_great_circle_m(*home, *here) <= reach_m for home in homes)
 
 
 def _rounded(latitude_e7: int, longitude_e7: int, decimals: int) -> Point:
-    latitude, longitude = on_grid_e7(np.array([latitude_e7, longitude_e7], np.int64), decimals).tolist()
-    return from_e7(latitude), from_e7(longitude)
+    return on_grid_e7(latitude_e7, decimals) / E7, on_grid_e7(longitude_e7, decimals) / E7
 
 
 def _error_m(decimals: int) -> int:
