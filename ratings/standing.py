@@ -57,16 +57,25 @@ class Conduct(NamedTuple):
     safety_reports: float = 0.0
     as_of_s: float = 0.0
 
-    def with_one_more(self, at_s: float, half_life_s: float | None, **counts: float) -> Conduct:
-        """Return the counts decayed to the later time ``at_s``, plus the given ``counts``."""
+    def with_one_more(
+        self,
+        at_s: float,
+        half_life_s: float | None,
+        *,
+        accepted: float = 0.0,
+        released: float = 0.0,
+        declined: float = 0.0,
+        answered: float = 0.0,
+        safety_reports: float = 0.0,
+    ) -> Conduct:
+        """Return the counts decayed to the later time ``at_s``, plus the given ones."""
         decay = 1.0 if half_life_s is None else 0.5 ** ((at_s - self.as_of_s) / half_life_s)
-        more = counts.get
         return Conduct(
-            self.accepted * decay + more("accepted", 0.0),
-            self.released * decay + more("released", 0.0),
-            self.declined * decay + more("declined", 0.0),
-            self.answered * decay + more("answered", 0.0),
-            self.safety_reports * decay + more("safety_reports", 0.0),
+            self.accepted * decay + accepted,
+            self.released * decay + released,
+            self.declined * decay + declined,
+            self.answered * decay + answered,
+            self.safety_reports * decay + safety_reports,
             at_s,
         )
 

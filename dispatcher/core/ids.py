@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import re
-from base64 import b32encode
 from collections.abc import Iterable
+from itertools import product
 
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -29,6 +29,8 @@ TOKEN_LENGTH = TOKEN_BYTES * 8 // 5
 # Length of the keyed hash that identifies a call.
 KEY_BYTES = 16
 _LENGTH_BYTES = 4
+# The two characters for each value of ten bits. The module base64 takes twice as long to encode a token.
+_BASE32_PAIRS = [first + second for first, second in product("abcdefghijklmnopqrstuvwxyz234567", repeat=2)]
 # The id of an erased person.
 PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
 
@@ -67,13 +69,14 @@ def erased_call_key(call_key: bytes, digest: int) -> bytes:
 
 def id_of_token(market_id: str, token: bytes) -> str:
     """Return the identifier for a token of TOKEN_BYTES, in lower-case Base32 (RFC 4648)."""
-    characters = b32encode(token).decode().lower()
+    bits = int.from_bytes(token)
+    characters = "".join([_BASE32_PAIRS[bits >> shift & 1023] for shift in range(8 * TOKEN_BYTES - 10, -1, -10)])
     return f"{market_id}-{characters}"
 
 
 def new_id(market_id: str, secret: bytes, kind: str, sequence: int, index: int = 0) -> str:
     """Return the identifier of a record that an event creates. ``index``: counts records of the same ``kind``."""
-    return derived_id(market_id, secret, kind, str(sequence), str(index))
+    return id_of_token(market_id, keyed_hash(secret, pack((kind, str(sequence), str(index))), TOKEN_BYTES))
 
 
 def derived_id(market_id: str, secret: bytes, *parts: str) -> str:

@@ -60,9 +60,9 @@ def set_time(stamp: Timestamp, value_us: int) -> None:
 
 def set_span(duration_: Duration, value_us: int) -> None:
     """Write a duration into an existing message, clamped to the range."""
-    seconds, rest = divmod(min(abs(value_us), LONGEST_US), SECOND)
     sign = -1 if value_us < 0 else 1
-    duration_.seconds, duration_.nanos = sign * seconds, sign * rest * 1000
+    length_us = sign * value_us if -LONGEST_US <= value_us <= LONGEST_US else LONGEST_US
+    duration_.seconds, duration_.nanos = sign * (length_us // SECOND), sign * (length_us % SECOND) * 1000
 
 
 def duration(value_us: int) -> Duration:
@@ -108,7 +108,7 @@ def _clamp(record: Message) -> None:
 
 def rounded_us(value_us: float) -> int:
     """Return a duration rounded to whole microseconds, clamped to the range. Raise ValueError for NaN."""
-    if abs(value_us) <= LONGEST_US:
+    if -LONGEST_US <= value_us <= LONGEST_US:
         return round(value_us)
     if value_us != value_us:
         raise ValueError("a duration is not a number: check the weights, shares and speeds of the policy")

@@ -293,17 +293,17 @@ def tax_inside(fare: int, basis_points: int) -> int:
 
 def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
     """Return what a courier earns by the postings, without tips and refunded expenses, in minor units."""
-    return _earnings(postings.legs, courier_id)
+    return _earnings(postings.legs[:], courier_id)
 
 
 def earned_amount(postings: types_pb.Postings, courier_id: str) -> int:
     """Return ``courier_amount`` with the held pay. Floors count it as earned, so that they do not pay it again."""
-    return _earnings((leg for leg in postings.legs if not leg.held), courier_id)
+    return _earnings([leg for leg in postings.legs[:] if not leg.held], courier_id)
 
 
 def _earnings(legs: Iterable[types_pb.Posting], courier_id: str) -> int:
-    own = (leg for leg in legs if leg.account == COURIER and leg.holder_id == courier_id)
-    return sum(leg.minor_units for leg in own if leg.line not in PASSED_ON)
+    own = [leg for leg in legs if leg.account == COURIER and leg.holder_id == courier_id]
+    return sum([leg.minor_units for leg in own if leg.line not in PASSED_ON])
 
 
 def balance(postings: types_pb.Postings) -> int:
