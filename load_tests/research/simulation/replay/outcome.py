@@ -58,6 +58,8 @@ COURIERS = pa.schema(
         ("metres", pa.float64()),
     ]
 )
+# Measures take events in batches of this size, so that their code stays in the processor's cache.
+BATCH_EVENTS = 256
 END_STATES = {
     "job_completed": "completed",
     "job_cancelled": "cancelled",
@@ -77,29 +79,35 @@ class Record:
     market: Market
     keeps_jobs: bool = True
     log: BinaryIO | None = None
-    events: int = 0
     not_ordered: int = 0
     states: Counter[str] = field(default_factory=Counter)
     waits_s: array[float] = field(default_factory=lambda: array("f"))
     total_to_door_s: float = 0.0
     # Requests with a deadline of their client, by whether they were completed in time.
     in_time: Counter[bool] = field(default_factory=Counter)
-    measures: Measures = field(default_factory=Measures)
+    _measures: Measures = field(default_factory=Measures)
+    _batch: list[events_pb.Event] = field(default_factory=list)
     _hash: Any = field(default_factory=hashlib.sha256)
     _jobs: dict[str, list[Any]] = field(default_factory=lambda: {name: [] for name in JOBS.names})
 
     def add(self, events: list[events_pb.Event]) -> None:
         """Add events that the market has applied."""
         for event in events:
-            self.measures.apply(event)
-            # Events contain no maps, so equal events have equal bytes.
-            self._hash.update(event.SerializeToString())
             body = event.WhichOneof("body")
             if body in END_STATES:
                 self._end_job(getattr(event, body).job_id, END_STATES[body])
             if self.log is not None:
                 write_event(self.log, event)
-        self.events += len(events)
+        self._batch += events
+        if len(self._batch) >= BATCH_EVENTS:
+            self._end_batch()
+
+    def _end_batch(self) -> None:
+        batch, self._batch = self._batch, []
+        # Events contain no maps, so equal events have equal bytes.
+        self._hash.update(b"".join(map(events_pb.Event.SerializeToString, batch)))
+        for event in batch:
+            self._measures.apply(event)
 
     def add_not_ordered(self) -> None:
         """Count a client who saw the price and the wait, and did not order."""
@@ -142,8 +150,20 @@ class Record:
     # --- results
 
     @property
+    def measures(self) -> Measures:
+        """The measures of all events so far."""
+        self._end_batch()
+        return self._measures
+
+    @property
+    def events(self) -> int:
+        """The number of events."""
+        return self.measures.sequence
+
+    @property
     def sha256(self) -> str:
         """The hash of all events. Two logs have the same hash only if they are equal."""
+        self._end_batch()
         return str(self._hash.hexdigest())
 
     def reading(self) -> Reading:

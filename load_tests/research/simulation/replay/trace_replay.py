@@ -93,6 +93,8 @@ class TraceReplay(Simulation):
         self._moved: set[str] = set()
         # Couriers with a job may get another one en route.
         self._shares = scenario.policy.matching.sharing.under_way
+        # The market's present record of each courier.
+        self._records = queries.couriers(market)
         self._vehicles = Vehicles(scenario.policy.travel, day.travel)
         self._idle_time = IdleTime(self)
         self._is_judged = day.trace.metadata.judge is not None
@@ -199,7 +201,7 @@ class TraceReplay(Simulation):
         Once every job is on board, the market makes no more offers and ends the shift after the last drop-off.
         """
         if courier.online:
-            known = queries.courier(self.market, courier.courier_id)
+            known = self._records[courier.courier_id]
             if known.state == courier_pb.COURIER_STATE_OFFLINE:
                 courier.online = False
                 self._moved.discard(courier.courier_id)
@@ -264,7 +266,7 @@ class TraceReplay(Simulation):
 
     def _drive_on(self, courier: SimulatedCourier, now: int) -> None:
         """Leave for the first stop of the plan, from wherever the courier is."""
-        plan = queries.courier(self.market, courier.courier_id).plan
+        plan = self._records[courier.courier_id].plan
         stop = Stop.of(plan[0])
         if courier.serving or (courier.heading == stop and courier.arrive_us > now):
             return
@@ -287,13 +289,13 @@ class TraceReplay(Simulation):
         """
         day, row = self.scenario.day, self._row[stop.job_id]
         is_recorded = courier.came_from == (row, PICKUP) and stop.kind != PICKUP and day.requests.trip_us[row]
-        if is_recorded and not queries.courier(self.market, courier.courier_id).profile.speed_mps:
+        if is_recorded and not self._records[courier.courier_id].profile.speed_mps:
             return day.requests.trip_us[row] / SECOND
         return self._leg_s(courier, latitude, longitude, now)
 
     def _leg_s(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> float:
         """Return how long a courier drives to a position, on their routes and at their pace."""
-        travel, profile = self.scenario.day.travel, queries.courier(self.market, courier.courier_id).profile
+        travel, profile = self.scenario.day.travel, self._records[courier.courier_id].profile
         if isinstance(travel, SimulatedRoads):
             travel = travel.on(PROFILES[profile.vehicle_type])
         _, seconds = travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
@@ -352,7 +354,7 @@ class TraceReplay(Simulation):
     def _picked_up_together(self, courier: SimulatedCourier) -> list[str]:
         """Return the jobs of the plan's next pickups at this same position."""
         job_ids = []
-        for planned in queries.courier(self.market, courier.courier_id).plan[:]:  # a slice is faster to go through
+        for planned in self._records[courier.courier_id].plan[:]:  # a slice is faster to go through
             stop = Stop.of(planned)
             if stop.kind != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
                 break
@@ -378,7 +380,7 @@ class TraceReplay(Simulation):
         if self._hours:
             self._hours.add_job(self._row[job_id], queries.job(self.market, job_id))
         self._clients.rate_and_tip(self._row[job_id], now)
-        if queries.courier(self.market, courier.courier_id).plan:
+        if self._records[courier.courier_id].plan:
             self._drive_on(courier, now)
             return
         self._moved.add(courier.courier_id)
