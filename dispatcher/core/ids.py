@@ -38,8 +38,7 @@ PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
 def pack(parts: Iterable[str]) -> bytes:
     """Encode several strings as one value. Each string has a length prefix, so the encoding is unambiguous."""
     packed = b""
-    for part in parts:
-        encoded = part.encode()
+    for encoded in map(str.encode, parts):
         packed += len(encoded).to_bytes(_LENGTH_BYTES) + encoded
     return packed
 

@@ -95,7 +95,7 @@ def local_us(at_us: int, zone: tzinfo) -> int:
 
 def hour_of_day(at_us: int, zone: tzinfo) -> int:
     """Return the local hour, 0 to 23."""
-    return local_us(at_us, zone) // HOUR_US % 24
+    return datetime.fromtimestamp(at_us // SECOND, zone).hour
 
 
 def hour_end_us(at_us: int, zone: tzinfo) -> int:

@@ -262,15 +262,16 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
 def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
     """Add new postings to the totals of a job, with the money that they hold."""
     add_to_totals(totals, postings)
-    held_now = -sum(leg.minor_units for leg in postings.legs if leg.held and leg.account == COURIER)
-    totals.held_minor_units = saturated(totals.held_minor_units + held_now)
+    for leg in postings.legs[:]:
+        if leg.held and leg.account == COURIER:
+            totals.held_minor_units = saturated(totals.held_minor_units - leg.minor_units)
 
 
 def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
     """Add the postings of a job's end, or of released money, to the job's totals."""
     sums = [0] * ACCOUNTS
     surges = [0] * ACCOUNTS
-    for leg in postings.legs:
+    for leg in postings.legs[:]:
         account, amount, line = leg.account, leg.minor_units, leg.line
         if line == EXPENSE:
             totals.expenses_minor_units += amount if account == COURIER else 0

@@ -235,7 +235,7 @@ class Destination(PairFilter):
         from_dropoff_s = self._onward_s(self.jobs.to_latitude[job], self.jobs.to_longitude[job], courier)
         return rows[from_dropoff_s >= self._from_here_s[courier]]
 
-    @cached_property
+    @property
     def _has_destination(self) -> Bools:
         return ~np.isnan(self.couriers.destination_latitude)
 

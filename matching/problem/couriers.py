@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -44,8 +45,9 @@ class Plans:
     reorder: Bools
 
     @classmethod
+    @lru_cache(maxsize=128)  # most rounds have no plans
     def none(cls, couriers: int) -> Plans:
-        """Return the plans of couriers who have accepted nothing."""
+        """Return the plans of couriers who have accepted nothing. Do not change their columns."""
         floats, ints = np.zeros(0), np.zeros(0, np.int64)
         return cls(
             first_stop=np.zeros(couriers + 1, np.int64),

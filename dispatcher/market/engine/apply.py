@@ -64,6 +64,7 @@ def _drop_old_records(state: MarketState) -> None:
     while state.ended and state.ended[0][0] < before:
         _, job_id = state.ended.popleft()
         state.jobs.pop(job_id, None)
+        state.queued_us.pop(job_id, None)
         state.client_jobs.remove(job_id)
     places_us = min(PLACES_KEPT_US, span(state.policy.privacy.coarsen_after) or PLACES_KEPT_US)
     # Records in order of time, the time of one, and how long it is kept

@@ -218,6 +218,7 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.offers = {offer.offer_id: offer for offer in saved.offers}
     state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
     state.queue = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in saved.queued_job_ids}
+    state.queued_us = {job.job_id: micros(job.queue_time) for job in saved.jobs if job.HasField("queue_time")}
     state.truncated = tuple(saved.truncated_job_ids)
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in saved.interrupted)

@@ -69,7 +69,7 @@ def availability_at(
     couriers = int(area.contains(latitudes[free], longitudes[free]).sum())
     busy = set_aside.present(columns.en_route_numbers())
     busy = busy[has_capacity[busy]]
-    ends_here = area.contains(columns.end_latitude_e7[busy], columns.end_longitude_e7[busy])
+    ends_here = area.contains(*columns.ends_e7(busy))
     ends_us = (columns.end_us[busy[ends_here]] + END_STEP_US // 2) // END_STEP_US * END_STEP_US
     free_in_s = np.sort(np.maximum(ends_us - now_us, 0) / SECOND)
     unbacked = unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)

@@ -154,7 +154,7 @@ def courier_columns(
     has_jobs = columns.jobs[numbers] > 0
     later = has_jobs & ~sharing
     if (ending := numbers[later]).size:
-        latitude_e7[later], longitude_e7[later] = columns.end_latitude_e7[ending], columns.end_longitude_e7[ending]
+        latitude_e7[later], longitude_e7[later] = columns.ends_e7(ending)
         start_us[later] = columns.end_us[ending]
     shift_end = columns.shift_end_us[numbers]
     zone, rank = _queue_places(state, numbers)

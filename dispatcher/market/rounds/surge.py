@@ -20,7 +20,6 @@ from dispatcher.market.job_model.stops import FIRST, places_of
 from dispatcher.market.rounds.offers import spare_couriers
 from dispatcher.market.rounds.repositioning import AdviceProblem, checked_advice, towards_surge
 from dispatcher.market.shared.client_limits import unbacked_jobs
-from dispatcher.market.state.clients import Group
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -40,6 +39,9 @@ from gig.v1 import types_pb2 as types_pb
 # --- Demand: recent and waiting jobs that their clients back, and that a courier could do
 
 
+_TAKEN = {*lifecycle.HELD, lifecycle.COMPLETED}
+
+
 def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[job_pb.Job]:
     """Return each job that counts as demand once, in no particular order. ``unbacked``: from ``unbacked_jobs``.
 
@@ -48,19 +50,21 @@ def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[j
     """
     since_us = now_us - span(state.policy.surge.demand_window)
     has_vehicle = cache(lambda needs: _has_vehicle(state, needs))
-    hopeless = {
+    job_ids = {
         job_id
         for job_id, row in state.queue.items()
-        if _is_too_late(state, state.jobs[job_id], now_us) or not has_vehicle(_needs(row))
+        if not _is_too_late(state, state.jobs[job_id], now_us) and has_vehicle(_needs(row))
     }
-    active = set[str]().union(*state.client_jobs.groups(state.jobs)[Group.ACTIVE].values())
-    jobs = {job_id: state.jobs[job_id] for job_id in active.difference(unbacked, hopeless)}
-    for end_us, job_id in reversed(state.ended):
-        if end_us < since_us:
-            break
-        if job_id in state.jobs and state.jobs[job_id].state == lifecycle.COMPLETED:
-            jobs[job_id] = state.jobs[job_id]
-    return [job for job in jobs.values() if job.state in lifecycle.WAITING or micros(job.queue_time) >= since_us]
+    job_ids |= {
+        one.job_id
+        for offer in state.offers.values()
+        for one in offer.jobs
+        if state.jobs[one.job_id].state in lifecycle.WAITING
+    }
+    recent = [state.jobs[job_id] for job_id, at_us in state.queued_us.items() if at_us >= since_us]
+    # A job that was postponed since has no queue_time.
+    job_ids |= {job.job_id for job in recent if job.state in _TAKEN and job.HasField("queue_time")}
+    return [state.jobs[job_id] for job_id in job_ids.difference(unbacked)]
 
 
 class _Needs(NamedTuple):
@@ -145,7 +149,7 @@ def _supply_cells(
     is_free = columns.available > 0
     is_free[spare_couriers(state)] = is_free[_occupied_by(state, unbacked)] = True
     soon = (columns.en_route > 0) & (columns.end_us <= now_us + span(policy.supply_horizon)) & ~is_free
-    latitude[soon], longitude[soon] = columns.end_latitude_e7[soon], columns.end_longitude_e7[soon]
+    latitude[soon], longitude[soon] = columns.ends_e7(soon)
     numbers = set_aside.present((is_free | soon).nonzero()[0])
     cells = state.cell_cache.of(numbers, latitude[numbers] / E7, longitude[numbers] / E7, policy.resolution)
     departed = [

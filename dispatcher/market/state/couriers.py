@@ -16,7 +16,7 @@ from dispatcher.market.state.positions import PositionDelta, logged_moves_e7, lo
 from dispatcher.market.state.rounds import vehicle_mask
 from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
 from dispatcher.policy.defaults import time_zone_of
-from geo.units import E7, Floats, Ints, Point, on_grid_e7, to_e7
+from geo.units import E7, Bools, Floats, Ints, Point, on_grid_e7, to_e7, to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -41,7 +41,7 @@ class CourierColumns:
     - ``stated_mps``: the speed that the courier has stated, or 0
     - ``available``: 1 if free for an offer; ``en_route``: 1 with jobs in progress and no open offer; ``has_offer``: 1
       with an open offer and no job in progress; ``jobs``: number of jobs in progress
-    - ``end_us``, ``end_latitude_e7``, ``end_longitude_e7``: when and where the plan ends
+    - ``end_us``, ``end_latitude``, ``end_longitude``: when and where (in degrees) the plan ends
     - ``home_latitude``, ``home_longitude``: destination that the courier has set, in degrees, or NaN
     - ``online_us``, ``shift_pay``: start and earnings (minor units) of the shift
     - ``may_reorder``: 1 if new stops may come between accepted ones
@@ -66,8 +66,8 @@ class CourierColumns:
     has_offer: Ints
     jobs: Ints
     end_us: Ints
-    end_latitude_e7: Ints
-    end_longitude_e7: Ints
+    end_latitude: Floats
+    end_longitude: Floats
     home_latitude: Floats
     home_longitude: Floats
     online_us: Ints
@@ -145,9 +145,12 @@ class CourierColumns:
         """Update where and when the plan ends; ``end`` None: the courier has no plan."""
         self.plans.pop(number, None)
         self.end_us[number] = end_us
-        if end is None:
-            return
-        self.end_latitude_e7[number], self.end_longitude_e7[number] = to_e7(end[0]), to_e7(end[1])
+        if end is not None:
+            self.end_latitude[number], self.end_longitude[number] = end
+
+    def ends_e7(self, rows: Ints | Bools) -> Ints:
+        """Return where the plans of some couriers end: fixed-point degrees, shape (2, n), latitude first."""
+        return to_e7_array(np.array([self.end_latitude[rows], self.end_longitude[rows]]))
 
     def set_reserved(self, number: int, pickup: types_pb.Position | None, at_us: int) -> None:
         """Update when and where the next reserved job begins; ``pickup`` None: the courier has reserved none."""

@@ -120,6 +120,8 @@ class MarketState:
     # A cache for jobs that have not ended
     itineraries: dict[str, Itinerary] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
+    # job id -> market time at which the job last joined the queue; follows from jobs
+    queued_us: dict[str, int] = field(default_factory=dict)
     series: SeriesBook = field(default_factory=SeriesBook)
     # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
     truncated: tuple[str, ...] = ()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import re
+from base64 import b32encode
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache
@@ -11,6 +12,8 @@ from unittest import mock
 
 import pytest
 from google.protobuf.message import Message
+from hypothesis import given
+from hypothesis import strategies as st
 
 from dispatcher.core.ids import TOKEN_BYTES, id_of_token, new_id
 from dispatcher.core.messages import parts
@@ -138,3 +141,8 @@ def test_ids_differ_by_market_kind_sequence_index_and_secret() -> None:
         for index in (0, 1, 11)
     }
     assert len(made) == 2 * 2 * 3 * 3 * 3
+
+
+@given(st.binary(min_size=TOKEN_BYTES, max_size=TOKEN_BYTES))
+def test_a_token_is_written_in_lower_case_base32(token: bytes) -> None:
+    assert id_of_token("city", token) == f"city-{b32encode(token).decode().lower()}"
