@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from itertools import product
 
 from gig.v1 import events_pb2 as events_pb
@@ -43,6 +44,10 @@ def pack(parts: Iterable[str]) -> bytes:
     return packed
 
 
+# For the few parts that most identifiers share.
+_pack_again = lru_cache(maxsize=64)(pack)
+
+
 def unpack(data: bytes) -> tuple[str, ...]:
     """Return the strings that ``pack`` encoded. Raise ValueError for other data."""
     found = []
@@ -75,7 +80,8 @@ def id_of_token(market_id: str, token: bytes) -> str:
 
 def new_id(market_id: str, secret: bytes, kind: str, sequence: int, index: int = 0) -> str:
     """Return the identifier of a record that an event creates. ``index``: counts records of the same ``kind``."""
-    return id_of_token(market_id, keyed_hash(secret, pack((kind, str(sequence), str(index))), TOKEN_BYTES))
+    data = _pack_again((kind,)) + pack((str(sequence),)) + _pack_again((str(index),))
+    return id_of_token(market_id, keyed_hash(secret, data, TOKEN_BYTES))
 
 
 def derived_id(market_id: str, secret: bytes, *parts: str) -> str:

@@ -40,8 +40,8 @@ def fill_completion(
     fare, pay = job.fare.total.minor_units, job.pay.total.minor_units
     tax = tax_inside(fare, tax_basis_points)
     postings.currency_code = job.fare.total.currency_code
-    top_ups = [] if top_up is None else [top_up]
-    legs = [_leg(CLIENT, job.client_id, -fare, BASE), *_pay_legs([*job.pay.lines, *top_ups], courier_id)]
+    lines = job.pay.lines[:] if top_up is None else [*job.pay.lines, top_up]
+    legs = [_leg(CLIENT, job.client_id, -fare, BASE), *_pay_legs(lines, courier_id)]
     legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
     if top_up is not None:
         legs.append(_leg(PLATFORM, "", -top_up.minor_units, top_up.kind))
@@ -270,21 +270,20 @@ def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
 def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
     """Add the postings of a job's end, or of released money, to the job's totals."""
     sums = [0] * ACCOUNTS
-    surges = [0] * ACCOUNTS
     for leg in postings.legs[:]:
         account, amount, line = leg.account, leg.minor_units, leg.line
         if line == EXPENSE:
             totals.expenses_minor_units += amount if account == COURIER else 0
             continue
         sums[account] += amount
-        if line == types_pb.PRICE_LINE_KIND_SURGE:
-            surges[account] += amount
+        if line == types_pb.PRICE_LINE_KIND_SURGE and account == CLIENT:
+            totals.surge_charged_minor_units = saturated(totals.surge_charged_minor_units - amount)
+        elif line == types_pb.PRICE_LINE_KIND_SURGE and account == COURIER:
+            totals.surge_paid_minor_units = saturated(totals.surge_paid_minor_units + amount)
     totals.fare_minor_units = saturated(totals.fare_minor_units - sums[CLIENT])
     totals.pay_minor_units = saturated(totals.pay_minor_units + sums[COURIER])
     totals.tax_minor_units = saturated(totals.tax_minor_units + sums[TAX])
     totals.platform_minor_units = saturated(totals.platform_minor_units + sums[PLATFORM])
-    totals.surge_charged_minor_units = saturated(totals.surge_charged_minor_units - surges[CLIENT])
-    totals.surge_paid_minor_units = saturated(totals.surge_paid_minor_units + surges[COURIER])
 
 
 def tax_inside(fare: int, basis_points: int) -> int:
@@ -313,7 +312,17 @@ def balance(postings: types_pb.Postings) -> int:
 
 
 def _pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:
-    return [_leg(COURIER, courier_id, line.minor_units, line.kind, why_of(line)) for line in lines]
+    return [
+        types_pb.Posting(
+            account=COURIER,
+            holder_id=courier_id,
+            minor_units=line.minor_units,
+            line=line.kind,
+            why=line.why if line.why.code else None,
+            rule=None if line.why.code else line.rule,
+        )
+        for line in lines
+    ]
 
 
 def _postings(currency: str, legs: Iterable[types_pb.Posting]) -> types_pb.Postings:

@@ -80,10 +80,8 @@ class Capabilities:
 
     def has_skills(self, skills: Masks) -> Bools:
         """Return which rows have all of the ``skills`` (words,), shape (n,)."""
-        has_all = np.ones(len(self.skills), bool)
-        for word in skills.nonzero()[0].tolist():
-            has_all &= (self.skills[:, word] & skills[word]) == skills[word]
-        return has_all
+        words = skills.nonzero()[0]
+        return np.asarray((self.skills[:, words] & skills[words] == skills[words]).all(axis=1))
 
     def loads(self) -> Ints:
         """Return persons, parcels and grams, shape (n, 3)."""

@@ -111,8 +111,6 @@ def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
     if not np.count_nonzero(may_rise):
         return cost
     edges = np.flatnonzero(problem.couriers.idle[candidates.courier] & candidates.is_single())
-    if not edges.size:
-        return cost
     # Edges are sorted by job, then cost.
     job, edge_cost = candidates.job[edges], candidates.cost[edges]
     counts = np.bincount(job)

@@ -280,16 +280,13 @@ def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, n
 
     A courier is also blocked from jobs that they placed as a client.
     """
-    pairs: list[tuple[int, str, int]] = []
-    if state.exclusions:
-        index_of = {job_id: index for index, job_id in enumerate(queue)}
-        pairs += [
-            (index_of[job_id], courier_id, EligibilityFilter.DECLINED)
-            for job_id, couriers in state.exclusions.items()
-            if job_id in index_of
-            for courier_id, exclusion in couriers.items()
-            if exclusion.until_us > now_us
-        ]
+    pairs = [
+        (index, courier_id, EligibilityFilter.DECLINED)
+        for index, job_id in enumerate(queue)
+        if job_id in state.exclusions
+        for courier_id, exclusion in state.exclusions[job_id].items()
+        if exclusion.until_us > now_us
+    ]
     for index, job_id in enumerate(queue):
         client_id = state.jobs[job_id].client_id
         for courier_id in (client_id, *map(state.former.present_id, state.blocked_couriers(client_id))):

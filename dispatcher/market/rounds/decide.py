@@ -40,7 +40,7 @@ UNBACKED_SLOWDOWN = 100
 
 def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
     """Return the current matching problem without what is set aside, or None if there is nothing to decide."""
-    waiting = _waiting_rows(state, set_aside)
+    waiting = {job_id: row for job_id, row in state.queue.items() if job_id not in set_aside.jobs}
     if not waiting:
         return None
     set_aside = _narrow_stale(state, now_us, set_aside)
@@ -102,13 +102,6 @@ def _narrow_stale(state: MarketState, now_us: int, set_aside: SetAside) -> SetAs
         return set_aside
     numbers = supply(state, now_us, replace(set_aside, stale=frozenset()))[0]
     return replace(set_aside, stale=set_aside.stale.intersection(numbers.tolist()))
-
-
-def _waiting_rows(state: MarketState, set_aside: SetAside) -> dict[str, QueuedJob]:
-    """Return the rows of the waiting jobs without those that are set aside."""
-    if set_aside.jobs.isdisjoint(state.queue):
-        return state.queue
-    return {job_id: row for job_id, row in state.queue.items() if job_id not in set_aside.jobs}
 
 
 def solve_by(matcher: Plugin, problem: Problem, round_name: str) -> Assignment:

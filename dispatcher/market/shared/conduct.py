@@ -44,7 +44,7 @@ def _breach(state: MarketState, person_id: str, account: Account) -> Breach | No
     book = state.ratings_of_couriers
     rated = book.rated.get(person_id)
     fresh = (rated.ratings if rated is not None else 0) - account.ratings_judged
-    score = book.score(person_id, state.time_us / SECOND, state.score_rules)
+    score = book.score(person_id, state.time_us / SECOND, state.score_rules) if fresh > 0 else 0.0
     found = breaches(state.standing_rules, score, fresh, account.conduct)
     return max(found, key=lambda breach: breach.rule.level) if found else None
 

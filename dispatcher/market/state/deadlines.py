@@ -96,10 +96,7 @@ class DueEntries:
 
     def rename(self, person_id: str, pseudonym: str) -> None:
         """Replace the id of an erased person."""
-        changed = False
         for place, (at_us, kind, order, name) in enumerate(self._rows):
             if name == person_id and kind in OF_PEOPLE:
                 self._rows[place] = at_us, kind, order, pseudonym
-                changed = True
-        if changed:
-            heapq.heapify(self._rows)
+        heapq.heapify(self._rows)
