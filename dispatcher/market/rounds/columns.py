@@ -289,9 +289,8 @@ def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, n
     ]
     for index, job_id in enumerate(queue):
         client_id = state.jobs[job_id].client_id
-        for courier_id in (client_id, *map(state.former.present_id, state.blocked_couriers(client_id))):
-            if courier_id in state.courier_index:
-                pairs.append((index, courier_id, EligibilityFilter.BLOCKED))
+        blocked = client_id, *map(state.former.present_id, state.blocked_couriers(client_id))
+        pairs += [(index, one, EligibilityFilter.BLOCKED) for one in blocked if one in state.courier_index]
     if not pairs or not numbers.size:
         return Exclusions.none()
     job = np.array([index for index, _, _ in pairs], np.int64)
