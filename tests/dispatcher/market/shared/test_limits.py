@@ -267,3 +267,18 @@ def test_a_stored_policy_without_limits_has_the_defaults() -> None:
     bench.log[1].policy_set.policy.ClearField("client_limits")
     status = queries.client_limit_status(Market.replay(map(convert, bench.log)), "ann")
     assert status.limits == policy.load("plain").client_limits
+
+
+def test_a_taken_job_counts_as_demand_until_the_window_has_passed_also_after_a_restore() -> None:
+    bench = Bench()
+    bench.online("bo")
+    bench.place("job")
+    bench.round()
+    assert counts(bench)[0] == 1
+    bench.answer(bench.job("job").offer_id, "bo")
+    assert counts(bench)[0] == 1
+    restored(bench)
+    bench.wait(queries.policy(bench.market).surge.demand_window.seconds - 10)
+    assert counts(bench)[0] == 1
+    bench.wait(20)
+    assert counts(bench)[0] == 0
