@@ -60,9 +60,9 @@ def set_time(stamp: Timestamp, value_us: int) -> None:
 
 def set_span(duration_: Duration, value_us: int) -> None:
     """Write a duration into an existing message, clamped to the range."""
-    seconds, rest = divmod(min(abs(value_us), LONGEST_US), SECOND)
     sign = -1 if value_us < 0 else 1
-    duration_.seconds, duration_.nanos = sign * seconds, sign * rest * 1000
+    length_us = sign * value_us if -LONGEST_US <= value_us <= LONGEST_US else LONGEST_US
+    duration_.seconds, duration_.nanos = sign * (length_us // SECOND), sign * (length_us % SECOND) * 1000
 
 
 def duration(value_us: int) -> Duration:

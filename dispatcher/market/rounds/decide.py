@@ -40,7 +40,7 @@ UNBACKED_SLOWDOWN = 100
 
 def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
     """Return the current matching problem without what is set aside, or None if there is nothing to decide."""
-    waiting = _waiting_rows(state, set_aside)
+    waiting = {job_id: row for job_id, row in state.queue.items() if job_id not in set_aside.jobs}
     if not waiting:
         return None
     set_aside = _narrow_stale(state, now_us, set_aside)
@@ -104,13 +104,6 @@ def _narrow_stale(state: MarketState, now_us: int, set_aside: SetAside) -> SetAs
     return replace(set_aside, stale=set_aside.stale.intersection(numbers.tolist()))
 
 
-def _waiting_rows(state: MarketState, set_aside: SetAside) -> dict[str, QueuedJob]:
-    """Return the rows of the waiting jobs without those that are set aside."""
-    if set_aside.jobs.isdisjoint(state.queue):
-        return state.queue
-    return {job_id: row for job_id, row in state.queue.items() if job_id not in set_aside.jobs}
-
-
 def solve_by(matcher: Plugin, problem: Problem, round_name: str) -> Assignment:
     """Return the assignment that a plug-in chooses. It is not called if no pair is eligible. Raises PluginError."""
     shown = MatchingProblem(problem)
@@ -163,7 +156,7 @@ def pickup_queries(state: MarketState, round_: Round, assignment: Assignment) ->
 
 def chosen_edges(assignment: Assignment) -> list[int]:
     """Return the chosen edges that become offers, in the order of their first jobs."""
-    return list(dict.fromkeys(edge for edge in assignment.edge[~assignment.held].tolist() if edge != MISSING))
+    return list(dict.fromkeys(assignment.edge[assignment.matched & ~assignment.held].tolist()))
 
 
 def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possible: list[int]) -> dict[int, list[int]]:
@@ -189,6 +182,8 @@ def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possib
 
 def still_possible(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
     """Return whether the jobs and the courier of an edge have not changed since the round was opened."""
+    if state.sequence == round_.state_sequence:
+        return True
     courier = assignment.candidates.courier.item(edge)
     number = round_.numbers.item(courier)
     for job in assignment.candidates.members(edge):
@@ -215,7 +210,7 @@ def outcome(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str,
     A job is planned if the round has chosen its courier, but the offer can wait.
     """
     offered = assignment.matched & ~assignment.held
-    assigned = np.where(offered, round_.numbers[np.where(offered, assignment.courier, 0)], 0)
+    assigned = round_.numbers[assignment.courier] * offered
     later = np.where(assignment.held, assignment.courier, assignment.planned)
     jobs = (later != MISSING).nonzero()[0].tolist()
     return assigned.tolist(), {round_.job_ids[job]: round_.numbers.item(later.item(job)) for job in jobs}

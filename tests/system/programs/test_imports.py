@@ -108,7 +108,6 @@ def test_a_command_that_calls_a_server_does_not_import_the_market(call: str, mor
     assert imported & {*HEAVY, *OF_THE_SERVER} <= {"grpc", *CALLS[call]}
 
 
-def test_a_server_does_not_import_the_libraries_that_write_documents() -> None:
 def test_a_server_does_not_import_the_libraries_that_write_documents_or_solve_rounds() -> None:
     ended = python("import sys, services.server, services.cluster.worker; print(*sys.modules)")
     assert ended.returncode == 0, ended.stderr

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from itertools import chain
 from typing import BinaryIO, NamedTuple
 
 import numpy as np
@@ -16,7 +15,8 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.job_model.schedule import schedule
 from dispatcher.market.job_model.stops import BETWEEN, PICKUP, StopKey, key_of
-from dispatcher.market.travel.speeds import PROFILES, model_mps, pace
+from dispatcher.market.state.travel_models import Vehicles
+from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -92,6 +92,9 @@ class TraceReplay(Simulation):
         self._moved: set[str] = set()
         # Couriers with a job may get another one en route.
         self._shares = scenario.policy.matching.sharing.under_way
+        # The market's present record of each courier.
+        self._records = queries.couriers(market)
+        self._vehicles = Vehicles(scenario.policy.travel, day.travel)
         self._idle_time = IdleTime(self)
         self._is_judged = day.trace.metadata.judge is not None
         self.steps: list[Step] = []
@@ -118,10 +121,8 @@ class TraceReplay(Simulation):
         self._clients.begin()
         self._reviews.begin()
 
-    def apply(self, events: list[events_pb.Event]) -> None:
-        """Apply events, and let people react to them."""
-        self._reviews.prepare(events)
-        super().apply(events)
+    def react(self, events: list[events_pb.Event]) -> None:
+        """Let couriers consider the nudges that they get."""
         for event in events:
             if event.HasField("nudge_sent"):
                 nudge = event.nudge_sent.nudge
@@ -199,7 +200,7 @@ class TraceReplay(Simulation):
         Once every job is on board, the market makes no more offers and ends the shift after the last drop-off.
         """
         if courier.online:
-            known = queries.courier(self.market, courier.courier_id)
+            known = self._records[courier.courier_id]
             if known.state == courier_pb.COURIER_STATE_OFFLINE:
                 courier.online = False
                 self._moved.discard(courier.courier_id)
@@ -264,7 +265,7 @@ class TraceReplay(Simulation):
 
     def _drive_on(self, courier: SimulatedCourier, now: int) -> None:
         """Leave for the first stop of the plan, from wherever the courier is."""
-        plan = queries.courier(self.market, courier.courier_id).plan
+        plan = self._records[courier.courier_id].plan
         stop = key_of(plan[0])
         if courier.serving or (courier.heading == stop and courier.arrive_us > now):
             return
@@ -287,17 +288,17 @@ class TraceReplay(Simulation):
         """
         day, row = self.scenario.day, self._row[stop.job_id]
         is_recorded = courier.came_from == (row, PICKUP) and stop.purpose != PICKUP and day.requests.trip_us[row]
-        if is_recorded and not queries.courier(self.market, courier.courier_id).profile.speed_mps:
+        if is_recorded and not self._records[courier.courier_id].profile.speed_mps:
             return day.requests.trip_us[row] / SECOND
         return self._leg_s(courier, latitude, longitude, now)
 
     def _leg_s(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> float:
         """Return how long a courier drives to a position, on their routes and at their pace."""
-        travel, profile = self.scenario.day.travel, queries.courier(self.market, courier.courier_id).profile
+        travel, profile = self.scenario.day.travel, self._records[courier.courier_id].profile
         if isinstance(travel, SimulatedRoads):
             travel = travel.on(PROFILES[profile.vehicle_type])
         _, seconds = travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
-        return seconds * pace(self.policy.travel, profile, model_mps(travel, now))
+        return seconds * self._vehicles.pace(profile, now)
 
     def _leg_factor(self, stop: StopKey) -> float:
         model = self.scenario.behaviour.couriers.legs
@@ -353,7 +354,7 @@ class TraceReplay(Simulation):
     def _picked_up_together(self, courier: SimulatedCourier) -> list[StopKey]:
         """Return the plan's next pickups at this same position."""
         pickups = []
-        for planned in queries.courier(self.market, courier.courier_id).plan[:]:  # a slice is faster to go through
+        for planned in self._records[courier.courier_id].plan[:]:  # a slice is faster to go through
             stop = key_of(planned)
             if stop.purpose != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
                 break
@@ -379,7 +380,7 @@ class TraceReplay(Simulation):
         if self._hours:
             self._hours.add_job(self._row[stop.job_id], queries.job(self.market, stop.job_id))
         self._clients.rate_and_tip(self._row[stop.job_id], now)
-        if queries.courier(self.market, courier.courier_id).plan:
+        if self._records[courier.courier_id].plan:
             self._drive_on(courier, now)
             return
         self._moved.add(courier.courier_id)
@@ -419,7 +420,7 @@ class TraceReplay(Simulation):
 
     def _expected_us(self, courier: SimulatedCourier, now: int) -> int:
         """Return from when the market can plan with a courier. It expects the rest of a leg to take the usual time."""
-        if not (self._is_judged and courier.heading and courier.arrive_us > now):
+        if not (courier.heading and courier.arrive_us > now):
             return now
         return now + max(round((courier.arrive_us - now) / self._leg_factor(courier.heading)), 1)
 
@@ -434,19 +435,19 @@ class TraceReplay(Simulation):
         numbers = queries.courier_numbers(self.market, names)
         logged = queries.logged_positions_e7(self.market, numbers)
         couriers = [self._couriers[name] for name in names]
-        there_us = [self._expected_us(courier, now) for courier in couriers]
-        points = (c.at(c.arrive_us if at_us > now else now) for c, at_us in zip(couriers, there_us, strict=True))
-        places = np.fromiter(chain.from_iterable(points), np.float64, 2 * len(names))
-        latitude, longitude = to_e7_array(places).reshape(-1, 2).T
+        points = [c.at(max(c.arrive_us, now) if self._is_judged and c.heading else now) for c in couriers]
+        latitude, longitude = to_e7_array(np.array(points, np.float64)).T
         differ = (logged[0] != latitude) | (logged[1] != longitude)
-        in_ms = -((now - np.array(there_us, np.int64)) // 1000)  # rounded up
-        logged_us = queries.logged_position_times_us(self.market, numbers)
-        differ |= ((in_ms > 0) & (logged_us < there_us)) | (logged_us - 1000 >= there_us)
-        for at in (~differ).nonzero()[0].tolist():
-            if couriers[at].arrive_us <= there_us[at]:
-                self._moved.discard(names[at])
+        there_us, in_ms = [now] * len(names), None
+        if self._is_judged:
+            there_us = [self._expected_us(courier, now) for courier in couriers]
+            in_ms = -((now - np.array(there_us, np.int64)) // 1000)  # rounded up
+            logged_us = queries.logged_position_times_us(self.market, numbers)
+            differ |= ((in_ms > 0) & (logged_us < there_us)) | (logged_us - 1000 >= there_us)
+        self._moved -= {names[at] for at in (~differ).nonzero()[0].tolist() if couriers[at].arrive_us <= there_us[at]}
         order = differ.nonzero()[0][numbers[differ].argsort()]
-        return PositionDelta(numbers[order], latitude[order], longitude[order], in_ms[order] if in_ms.any() else None)
+        in_ms = in_ms[order] if in_ms is not None and in_ms.any() else None
+        return PositionDelta(numbers[order], latitude[order], longitude[order], in_ms)
 
 
 def new_replay(scenario: Scenario, *, keeps_jobs: bool, log: BinaryIO | None = None) -> tuple[Record, TraceReplay]:
