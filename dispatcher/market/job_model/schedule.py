@@ -151,8 +151,8 @@ def driving_us(travel: TravelTime, start: Point, visits: Iterable[Visit], at_us:
     """
     legs_us = []
     for visit in visits:
-        seconds = 0.0 if start == visit.point else travel.leg(*start, *visit.point, at_us / SECOND)[1]
-        legs_us.append(rounded_us(seconds * pace * SECOND))
+        is_there, at_s = start == visit.point, at_us / SECOND
+        legs_us.append(0 if is_there else rounded_us(travel.leg(*start, *visit.point, at_s)[1] * pace * SECOND))
         start = visit.point
     return legs_us
 
@@ -191,7 +191,7 @@ class Trip(NamedTuple):
     @classmethod
     def of(cls, visits: Sequence[Visit], legs_us: Iterable[int], begins_us: int) -> Trip:
         """Return the trip whose first stop begins at ``begins_us`` (market time), whatever its window says."""
-        first = visits[FIRST]._replace(after_us=0)
+        first = visits[FIRST]._replace(after_us=0) if visits[FIRST].after_us > begins_us else visits[FIRST]
         return cls(visits, schedule([first, *visits[1:]], legs_us, begins_us - first.setup_us))
 
     @property

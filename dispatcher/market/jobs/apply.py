@@ -171,7 +171,7 @@ def job_picked_up(state: MarketState, event: Event) -> None:
 
 def is_timed(step: events_pb.JobPickedUp | events_pb.JobCompleted) -> bool:
     """Return whether the courier's app has timed a step. Otherwise its time is an estimate."""
-    return step.occurred.HasField("reported_time") or not step.HasField("occurred")
+    return not step.HasField("occurred") or step.occurred.HasField("reported_time")
 
 
 def ready_reported(state: MarketState, event: Event) -> None:
@@ -281,7 +281,7 @@ def job_completed(state: MarketState, event: Event) -> None:
     at = occurred_time(body, event.time)
     _reach_last_stop(state, job, at, body)
     end_stop(job, job.stops[LAST], at)
-    if is_timed(body):
+    if job.stops[LAST].HasField("arrive_time") and is_timed(body):
         stop_times.learn_handover(state, job, occurred_us(body, state.time_us))
     by = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER
     end_job(state, event, body.job_id, lifecycle.COMPLETED, by, "", body)

@@ -19,6 +19,7 @@ from dispatcher.market.job_model.parameters import DROPOFF_HORIZON_US
 from dispatcher.market.job_model.schedule import driving_us, ranked, schedule, visits_of
 from dispatcher.market.job_model.stops import (
     FIRST,
+    LAST,
     NEVER,
     RETURN,
     SECOND_ATTEMPT,
@@ -150,7 +151,8 @@ def check_job(
         _check_intake(state, job, before, now_us)
     _check_windows(state, job, before, now_us, is_quoted=is_quoted)
     _check_content(job)
-    check_loads(job)
+    if job.stops[1:LAST]:
+        check_loads(job)
     if takes_cash(job):
         check_cash(state.policy if before is None else state.policy_of(before), job)
     if not by_operator:

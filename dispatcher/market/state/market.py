@@ -20,7 +20,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import JobRules, job_rules_of
 from dispatcher.market.job_model.promises import last_chance_us, patient_until_us
 from dispatcher.market.job_model.schedule import Visit, visits_of
-from dispatcher.market.job_model.stops import NEVER, StopKey, ready_us, wanted_us
+from dispatcher.market.job_model.stops import NEVER, StopKey, is_expected, ready_us, wanted_us
 from dispatcher.market.state.arrivals import Arrivals
 from dispatcher.market.state.changes import ASKED
 from dispatcher.market.state.clients import ClientJobs
@@ -429,7 +429,7 @@ class MarketState:
 
     def queue_moment(self, job: job_pb.Job) -> int:
         """Return when a scheduled job joins the queue, market time in microseconds."""
-        return min(wanted_us(job), ready_us(job)) - self.job_rules.lead_time_us
+        return min(wanted_us(job), ready_us(job) if is_expected(job) else NEVER) - self.job_rules.lead_time_us
 
     def job_row(self, job_id: str) -> QueuedJob:
         """Return the row with which a job takes part in a round."""

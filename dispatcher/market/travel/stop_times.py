@@ -103,12 +103,14 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     point, learned = visits[FIRST].point, _BY_STOP.get((job.kind, FIRST))
     if learned is None:
         return
-    held = (state.jobs[job_id] for job_id in state.couriers[job.courier_id].job_ids)
-    at_place = (one for one in held if state.visits[one.job_id][FIRST].point == point)
-    together = [one for one in at_place if not 0 < micros(one.stops[FIRST].end_time) < arrived_us]
-    # A courier who collects several jobs waits for the last one. An estimate does not say when that was.
-    known_us = (ready_us(one) for one in together if not is_estimated(one))
-    since_us = max([arrived_us, *(at_us for at_us in known_us if at_us <= ended_us)])
+    together, since_us = [], arrived_us
+    for job_id in state.couriers[job.courier_id].job_ids[:]:
+        other, pickup = state.jobs[job_id], state.visits[job_id][FIRST]
+        if pickup.point == point and not 0 < micros(other.stops[FIRST].end_time) < arrived_us:
+            together.append(other)
+            # A courier who collects several jobs waits for the last one. An estimate does not say when that was.
+            if since_us < pickup.after_us <= ended_us and not is_estimated(other):
+                since_us = pickup.after_us
     stayed_s = (ended_us - since_us) // SECOND
     usual_s = _estimate_s(state, learned, point, ended_us, FIRST_PICKUP_S)
     has_ordered = ordered_until_us(visits[1:]) > since_us or visits[FIRST].service_us is not None
@@ -116,7 +118,7 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     if job.kind == DELIVERY:
         is_exact = has_waited and not any(_is_awaited_longer(one, job) for one in together)
         _learn_preparation(state, job, ended_us - round(usual_s) * SECOND if is_exact else None)
-    is_early = not is_estimated(job) and ended_us < ready_us(job)
+    is_early = ended_us < visits[FIRST].after_us and not is_estimated(job)
     if arrived_us and not (has_ordered or is_early or (has_waited and any(map(is_estimated, together)))):
         _add(state, learned, point, ended_us, Observation(min(max(stayed_s, 0), LONGEST_STOP_S)))
 
@@ -152,9 +154,9 @@ def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int
 
 
 def learn_handover(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
-    """Learn how long a drop-off took, if the courier reported the arrival and the client ordered no time there."""
+    """Learn how long a drop-off took since the reported arrival, if the client ordered no time there."""
     visit, arrived_us = state.visits[job.job_id][LAST], micros(job.stops[LAST].arrive_time)
     learned = _BY_STOP.get((job.kind, LAST))
-    if learned is not None and arrived_us and ordered_until_us([visit]) <= arrived_us:
+    if learned is not None and ordered_until_us([visit]) <= arrived_us:
         seconds = min(max((ended_us - arrived_us) // SECOND, 0), LONGEST_STOP_S)
         _add(state, learned, visit.point, ended_us, Observation(seconds))
