@@ -11,31 +11,18 @@ from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 
 Event = events_pb.Event
 
 
-def change_quoted(state: MarketState, event: Event) -> None:
-    _record(state, event, event.change_quoted.change)
-
-
-def change_accepted(state: MarketState, event: Event) -> None:
-    change = event.change_accepted.change
-    _record(state, event, change)
-    if change.state == ASKED:
-        state.due.push(micros(change.expire_time), Due.CHANGE, change.job_id)
-
-
-def change_answered(state: MarketState, event: Event) -> None:
-    _record(state, event, event.change_answered.change)
-
-
-def _record(state: MarketState, event: Event, change: job_pb.JobChange) -> None:
-    """Record the state of a change. Skip state MADE: the next event records it, with its effects."""
+def change_recorded(state: MarketState, event: Event) -> None:
+    """Record a change that is quoted, accepted or answered. If it is MADE, the next event does, with its effects."""
+    change = getattr(event, event.WhichOneof("body")).change
     job = job_to_change(state, change.job_id, event)
     if change.state != MADE:
         job.change.CopyFrom(change)
+    if change.state == ASKED:
+        state.due.push(micros(change.expire_time), Due.CHANGE, change.job_id)
 
 
 def stop_changed(state: MarketState, event: Event) -> None:

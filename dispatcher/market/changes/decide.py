@@ -17,13 +17,12 @@ from dispatcher.market.changes.jobs import (
     bars_vehicle,
     check_edit,
     edit_job,
-    expected_us,
     keep_promise,
     least_delay_us,
     plan_after,
 )
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST, LAST, points_of, route_of, wanted_us
+from dispatcher.market.job_model.stops import FIRST, LAST, expected_us, points_of, route_of, wanted_us
 from dispatcher.market.reservations.decide import end_with_terms, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import Plan, PlanViolation
@@ -88,8 +87,7 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
     _fill_etas(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
-    pickups = (points_of(one)[FIRST] for one in (job, changed))
-    change.pickup_moved_metres = route_metres(state, job.courier_id, *pickups)
+    change.pickup_moved_metres = route_metres(state, job.courier_id, points_of(job)[FIRST], points_of(changed)[FIRST])
     change.needs_answer = plan is not None and not edit.is_minor
     change.cancellation_fee_minor_units = _fee_amount(state, edit, now_us)
     change.obstacles.extend(_obstacles(state, edit, plan, now_us))

@@ -23,9 +23,11 @@ from dispatcher.market.job_model.stops import (
     LAST,
     NEVER,
     deadline_us,
+    expected_us,
     key_of,
     ordered,
     point_of,
+    points_of,
     route_of,
     stop_text,
     stops_passed,
@@ -144,10 +146,6 @@ def _terms(stops: Iterable[job_pb.JobStop], *without: str) -> list[tuple[int, di
     return [(stop.stop_id, ordered(stop, *without)) for stop in stops]
 
 
-def _start(job: job_pb.Job) -> Point:
-    return point_of(job.stops[FIRST].place.position)
-
-
 def courier_position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) -> Point:
     """Return where the job's courier is for a price. ``shown``: where the client sees them, if that is known.
 
@@ -155,7 +153,7 @@ def courier_position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) 
     Otherwise the price would include a route that the courier has not driven.
     """
     if job.state not in lifecycle.HELD:
-        return _start(job)
+        return points_of(job)[FIRST]
     shown = shown or SeenAt(*point_of(state.last_position(job.courier_id, None)), 0)
     for stop in reversed(job.stops):
         if at_us := micros(stop.end_time if stop.state == job_pb.STOP_STATE_SERVED else stop.arrive_time):
@@ -175,7 +173,10 @@ def _surge_after(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_u
     It is that of a new job if the pickup is brought forward, or moves to a place with more surge now. A pickup that is
     postponed or moves to a place with less surge gets it only if it is lower than the job's own.
     """
-    kept, (left, fresh) = applied_surge(job), (surge_at(state, *_start(one), now_us) for one in (job, changed))
+    kept, (left, fresh) = (
+        applied_surge(job),
+        (surge_at(state, *points_of(one)[FIRST], now_us) for one in (job, changed)),
+    )
     later_us = max(wanted_us(changed), now_us) - max(wanted_us(job), now_us)
     if later_us < 0 or fresh.percent > left.percent:
         return fresh
@@ -217,20 +218,17 @@ def _detour(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Poin
     if job.state != lifecycle.ASSIGNED:
         return 0, 0
     start = (
-        here if key_of(state.couriers[job.courier_id].plan[0]) == state.visits[job.job_id][FIRST].key else _start(job)
+        here
+        if key_of(state.couriers[job.courier_id].plan[0]) == state.visits[job.job_id][FIRST].key
+        else points_of(job)[FIRST]
     )
-    (old_m, old_s), (new_m, new_s) = (_leg(state, job, start, _start(one)) for one in (job, changed))
+    (old_m, old_s), (new_m, new_s) = (_leg(state, job, start, points_of(one)[FIRST]) for one in (job, changed))
     if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
         return 0, 0  # the check of the plan refuses a pickup without a route
     return round(new_m - old_m), round(new_s - old_s)
 
 
 # --- The promise
-
-
-def has_deadline(job: job_pb.Job) -> bool:
-    """Return whether the client has set the latest arrival. The market then never promises a later one."""
-    return deadline_us(job) != NEVER
 
 
 def _set_promise(job: job_pb.Job, at_us: int | None) -> None:
@@ -242,7 +240,7 @@ def _set_promise(job: job_pb.Job, at_us: int | None) -> None:
 def _extend_promise(state: MarketState, job: job_pb.Job, expected_us: int = 0) -> None:
     """Promise a later arrival if the trip is longer now, or if the courier is only expected at ``expected_us``."""
     promised = promised_us(job, state.rules_of(job))
-    if job.HasField("promise_time") and promised is not None and not has_deadline(job):
+    if job.HasField("promise_time") and promised is not None and deadline_us(job) == NEVER:
         _set_promise(job, max(promised, micros(job.promise_time), expected_us))
 
 
@@ -269,7 +267,7 @@ def plan_after(state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now
     if changed.state not in lifecycle.HELD:
         return None
     asked = copied(changed)
-    if not has_deadline(asked):
+    if deadline_us(asked) == NEVER:
         asked.ClearField("promise_time")  # the old promise does not limit the new trip
     moved = state.position_delta(changed.courier_id, seen)
     return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us)
@@ -280,21 +278,14 @@ def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int)
     job = edit.job
     if plan is not None and not edit.is_minor:
         _extend_promise(state, job, -(-expected_us(job, LAST, plan.stops) // PROMISE_STEP_US) * PROMISE_STEP_US)
-    elif plan is None and not has_deadline(job) and least_delay_us(state, job, now_us):
+    elif plan is None and deadline_us(job) == NEVER and least_delay_us(state, job, now_us):
         promise_from_now(state, job, now_us)
-
-
-def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> int:
-    """Return when a plan expects the FIRST or the LAST stop of a job, in market time, or 0."""
-    return next(
-        (micros(stop.expected_time) for stop in plan if key_of(stop)[:2] == (job.job_id, job.stops[end].stop_id)), 0
-    )
 
 
 def announce_pickup(state: MarketState, changed: job_pb.Job, plan: Plan, seen: SeenAt | None) -> None:
     """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
     job = state.jobs[changed.job_id]
-    if (_start(job), wanted_us(job)) != (_start(changed), wanted_us(changed)):
+    if (points_of(job)[FIRST], wanted_us(job)) != (points_of(changed)[FIRST], wanted_us(changed)):
         metres, _ = _detour(state, job, changed, point_of(state.last_position(job.courier_id, seen)))
         changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
         announced_us = max(micros(job.announced_pickup_time), expected_us(job, FIRST, plan.stops))

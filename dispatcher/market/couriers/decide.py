@@ -9,7 +9,7 @@ from dispatcher.core.times import micros
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
-from dispatcher.market.rounds.offers import accept, answered, other_offers, taken, with_plan, withdrawal
+from dispatcher.market.rounds.offers import accept, answered, other_offers, with_plan, withdrawal
 from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
 from dispatcher.market.shared.job_checks import check_at_most
 from dispatcher.market.state.couriers import admission_problems
@@ -149,7 +149,7 @@ def _accept_if_possible(
         stops = plan.stops
     accept(state, with_plan(offer, stops), request.answer.reason, context.now_us, context).plan.extend(stops)
     for other in other_offers(state, offer):
-        context.add(offer_answered=taken(other))
+        context.add(offer_answered=answered(other, courier_pb.OFFER_OUTCOME_TAKEN, "another courier accepted first"))
 
 
 def why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:

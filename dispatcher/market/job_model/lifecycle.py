@@ -9,7 +9,7 @@ from itertools import product
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import value_name
-from dispatcher.market.job_model.stops import reopen_stops
+from dispatcher.market.job_model.stops import route_of
 from dispatcher.money.prices import detour_amount
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -180,7 +180,8 @@ def requeued(job: job_pb.Job) -> events_pb.JobQueued:
     """Return the event that brings an expired job back to the queue."""
     event = events_pb.JobQueued(job_id=job.job_id, job=job)
     event.job.state = next_state(job, Step.QUEUE)
-    reopen_stops(event.job)
+    for stop in route_of(event.job):
+        stop.state = job_pb.STOP_STATE_OPEN
     for name in ("end_time", "ended_by", "end_reason"):
         event.job.ClearField(name)
     return event

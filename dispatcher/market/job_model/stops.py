@@ -5,7 +5,7 @@ The route of a job is that list without the removed stops. It always has the fir
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from google.protobuf.message import Message
@@ -125,6 +125,12 @@ def plan_stop(key: StopKey, expected_us: int | None = None) -> job_pb.PlanStop:
     return stop
 
 
+def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> int:
+    """Return when a plan expects the FIRST or the LAST stop of a job, in market time, or 0."""
+    wanted = job.job_id, job.stops[end].stop_id
+    return next((micros(stop.expected_time) for stop in plan if (stop.job_id, stop.stop_id) == wanted), 0)
+
+
 # --- Changing the route
 
 
@@ -203,13 +209,6 @@ def close_stops(job: job_pb.Job) -> None:
         job.outcome = job_pb.JOB_OUTCOME_RETURNED if is_returning(job) else job_pb.JOB_OUTCOME_DELIVERED
     elif job.stops[FIRST].state == job_pb.STOP_STATE_SERVED:
         job.outcome = job_pb.JOB_OUTCOME_FAILED
-
-
-def reopen_stops(job: job_pb.Job) -> None:
-    """Open the cancelled stops of an ended job that goes on after all, in place."""
-    for stop in job.stops:
-        if stop.state == job_pb.STOP_STATE_CANCELLED:
-            stop.state = job_pb.STOP_STATE_OPEN
 
 
 def stops_passed(job: job_pb.Job) -> int:

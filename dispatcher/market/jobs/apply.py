@@ -7,7 +7,7 @@ from collections import deque
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.reasons import why_of, with_why
-from dispatcher.core.times import micros, occurred_time, occurred_us, timestamp
+from dispatcher.core.times import micros, occurred_time, occurred_us
 from dispatcher.languages.reasons import sentence, sentence_of
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import NO_CAPACITY
@@ -108,14 +108,13 @@ def job_released(state: MarketState, event: Event) -> None:
 
 
 def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None:
-    arrived_us = micros(job.stops[FIRST].arrive_time)
     state.interrupted[job.job_id, job.courier_id] = snapshot_pb.InterruptedJob(
         job_id=job.job_id,
         courier_id=job.courier_id,
         time=event.time,
         pay=job.pay,
         assign_time=job.assign_time,
-        arrive_time=timestamp(arrived_us) if arrived_us else None,
+        arrive_time=job.stops[FIRST].arrive_time if job.state == lifecycle.AT_PICKUP else None,
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
     )

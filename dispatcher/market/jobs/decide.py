@@ -16,7 +16,7 @@ from dispatcher.market.job_model.lifecycle import Step, next_state, requeued
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.promises import promised_us, trip_of
 from dispatcher.market.job_model.schedule import visits_of
-from dispatcher.market.job_model.stops import FIRST, key_of, points_of, route_of, wanted_us, with_route
+from dispatcher.market.job_model.stops import FIRST, expected_us, points_of, route_of, wanted_us, with_route
 from dispatcher.market.jobs.readiness import pay_for_pickup_wait
 from dispatcher.market.reservations.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
@@ -169,7 +169,8 @@ def cancel(state: MarketState, request: CancelJobRequest, context: Context) -> s
     job = job_of_client(state, request.job_id, request.client_id)
     next_state(job, Step.CANCEL)
     policy = state.policy_of(job)
-    finding = cancellation.client_cancels(job, _expected_at_pickup(state, job), policy.jobs, now_us)
+    plan = state.couriers[job.courier_id].plan if job.state in lifecycle.HELD else ()
+    finding = cancellation.client_cancels(job, expected_us(job, FIRST, plan) or None, policy.jobs, now_us)
     finding = within_free_cancellations(state, job, finding, now_us)
     if is_late(state, job, now_us):
         finding = cancellation.RESERVED
@@ -244,15 +245,6 @@ def draft_failure(
         event.job_failed.policy_version = state.policy_of(job).version
         event.job_failed.decision_id = drafts.new_id("served part", event)
     return event.job_failed
-
-
-def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
-    """Return when the job's courier is expected at the pickup, in microseconds; None if nobody holds the job."""
-    courier = state.couriers.get(job.courier_id)
-    stops = courier.plan if courier is not None else ()
-    at_pickup = (stop for stop in stops if key_of(stop) == state.visits[job.job_id][FIRST].key)
-    stop = next(at_pickup, None)
-    return None if stop is None else micros(stop.expected_time)
 
 
 def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:

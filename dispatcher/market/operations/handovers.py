@@ -10,7 +10,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.market.changes.jobs import courier_position, has_deadline
+from dispatcher.market.changes.jobs import courier_position
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import last_handover, part_of_courier
@@ -19,7 +19,9 @@ from dispatcher.market.job_model.schedule import legs_of
 from dispatcher.market.job_model.stops import (
     FIRST,
     HANDOVER,
+    NEVER,
     SAME_PLACE_M,
+    deadline_us,
     open_stops,
     point_of,
     route_of,
@@ -170,7 +172,7 @@ def _rest(state: MarketState, changed: job_pb.Job, least_pay: int, now_us: int) 
     rest.state, rest.courier_id, rest.offer_id = lifecycle.QUEUED, "", ""
     for name in ("arrive_time", "end_time"):
         rest.stops[FIRST].ClearField(name)
-    if not has_deadline(changed):
+    if deadline_us(changed) == NEVER:
         rest.ClearField("promise_time")
     fill_trip(state, rest, now_us)
     priced = job_pb.Job(

@@ -144,7 +144,7 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     if (
         job.HasField("follow_up")
         and not by_operator
-        and not (is_done and finding.share == 1 and _has_paused(state, job, body, now_us))
+        and not (is_done and finding.share == 1 and _has_paused(job, body, now_us))
     ):
         # Only the courier says that nobody was there.
         hold.charges += _take(charges, job.follow_up.fare_minor_units if is_done else 0)
@@ -169,11 +169,10 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     return None if is_slight else hold
 
 
-def _has_paused(state: MarketState, job: job_pb.Job, body: Settling, now_us: int) -> bool:
+def _has_paused(job: job_pb.Job, body: Settling, now_us: int) -> bool:
     """Return whether no stop after the pickup has ended before its window, such as that of a second attempt."""
-    ends_us = (micros(stop.end_time) or occurred_us(body, now_us) for stop in route_of(job)[1:])
-    visits = state.visits[job.job_id][1:]
-    return all(end_us + TRAIL_GAP_US >= visit.after_us for end_us, visit in zip(ends_us, visits, strict=True))
+    last_us = occurred_us(body, now_us)
+    return all((micros(stop.end_time) or last_us) + TRAIL_GAP_US >= micros(stop.after) for stop in route_of(job)[1:])
 
 
 def holds_expenses(body: Settling) -> bool:

@@ -220,19 +220,11 @@ def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_
 
 def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: Why) -> events_pb.OfferAnswered:
     """Return the event that closes an open offer, for all of its jobs."""
-    answer = events_pb.OfferAnswered()
-    fill_answer(answer, offer, outcome, reason)
-    return answer
-
-
-def fill_answer(
-    answer: events_pb.OfferAnswered, offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: Why
-) -> None:
-    """Fill in the event that closes an open offer."""
-    answer.offer_id, answer.courier_id = offer.offer_id, offer.courier_id
-    answer.outcome = outcome
-    with_why(answer, reason)
-    answer.job_ids.extend(offered.job_id for offered in offer.jobs)
+    job_ids = [offered.job_id for offered in offer.jobs[:]]
+    answer = events_pb.OfferAnswered(
+        offer_id=offer.offer_id, courier_id=offer.courier_id, outcome=outcome, job_ids=job_ids
+    )
+    return with_why(answer, reason)
 
 
 def withdrawal(offer: offer_pb.Offer, reason: Why) -> events_pb.OfferAnswered:
@@ -303,17 +295,11 @@ def join(events: Sequence[events_pb.Event]) -> None:
         offer.wave_offer_ids.extend(one.offer_id for one in offers)
 
 
-def taken(offer: offer_pb.Offer) -> events_pb.OfferAnswered:
-    """Return the event that closes an offer because another courier of the wave has accepted."""
-    return answered(offer, courier_pb.OFFER_OUTCOME_TAKEN, "another courier accepted first")
-
-
 def accept(
     state: MarketState, offer: offer_pb.Offer, reason: Why, now_us: int, drafts: Drafts
 ) -> events_pb.OfferAnswered:
     """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
-    answer = drafts.add().offer_answered
-    fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
+    answer = drafts.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)).offer_answered
     # The arrival of a former courier at the pickup says nothing about this one.
     if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
         fill_accepted_times(answer, state, offer, now_us)

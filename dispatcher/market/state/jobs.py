@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from dispatcher.core.medians import NestedMedians
 from dispatcher.core.times import SECOND
-from dispatcher.market.job_model.stops import DROPOFF, PICKUP
+from dispatcher.market.job_model.stops import DROPOFF, PICKUP, StopKey
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
@@ -72,7 +72,7 @@ class OpenStop(NamedTuple):
     spare_s: int
 
 
-def awaited_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
+def awaited_stops(plan: Iterable[StopKey | job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
     """Return the pickups and drop-offs of a plan. ``spare_s``: by job; jobs that are missing do not count."""
     return [
         OpenStop(stop.job_id, stop.purpose, spare_s[stop.job_id])

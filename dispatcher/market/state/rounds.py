@@ -14,7 +14,6 @@ from dispatcher.market.job_model.parameters import JobRules
 from dispatcher.market.job_model.promises import limits_us, promise_us, ride_limit_us
 from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER
-from geo.units import Floats
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -103,11 +102,12 @@ def job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zones: Zo
 def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
     """Return the rows with new columns for these zones. Other columns stay."""
     places = np.array([row[:4] for row in rows], np.float64).reshape(-1, 4).T
+    ends_barred, queue_zones = zones.barred_of(*places[:2]) | zones.barred_of(*places[2:]), zones.queue_of(*places[:2])
     return [
         row
         if (row.barred_vehicles, row.queue_zone) == (barred, queue_zone) and not row.stops
         else _with_barred_stops(row._replace(barred_vehicles=barred, queue_zone=queue_zone), zones)
-        for row, barred, queue_zone in zip(rows, *_zone_columns(places, zones), strict=True)
+        for row, barred, queue_zone in zip(rows, ends_barred.tolist(), queue_zones.tolist(), strict=True)
     ]
 
 
@@ -117,12 +117,6 @@ def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
     for stop in row.stops[1:-1]:
         barred |= zones.barred(stop.latitude, stop.longitude)
     return row if barred == row.barred_vehicles else row._replace(barred_vehicles=barred)
-
-
-def _zone_columns(places: Floats, zones: ZoneSet) -> tuple[list[int], list[int]]:
-    """Return the columns that depend on zones. ``places``, shape (4, n): the first four columns of the rows."""
-    barred = zones.barred_of(*places[:2]) | zones.barred_of(*places[2:])
-    return barred.tolist(), zones.queue_of(*places[:2]).tolist()
 
 
 def row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules) -> QueuedJob:

@@ -14,7 +14,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core.times import SECOND, rounded_us, set_time, timestamp
 from dispatcher.market.job_model.promises import promise_us
 from dispatcher.market.job_model.schedule import Visit, driving_us, ordered_until_us, schedule
-from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, PICKUP, StopKey, key_of, plan_stop
+from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, PICKUP, StopKey, key_of
 from dispatcher.market.state.jobs import MOST_SPARE_S, awaited_stops
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
@@ -173,17 +173,13 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
         last = state.visits[job_id][LAST].key
         if last in after:  # plans of damaged logs may lack stops
             spare[job_id] = spare_s(state.jobs[job_id], after[last])
-    _change_plan(state, number, map(plan_stop, after), spare)
+    state.delays.change_plan(number, awaited_stops(after, spare), state.time_us)
 
 
 def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
     """Count how long jobs wait for a courier whose plan has changed. ``number``: the courier's index."""
-    _change_plan(state, number, courier.plan, _known_spare(state, number))
+    state.delays.change_plan(number, awaited_stops(courier.plan, _known_spare(state, number)), state.time_us)
 
 
 def _known_spare(state: MarketState, number: int) -> dict[str, int]:
     return {stop.job_id: stop.spare_s for stop in state.delays.stops.get(number, ())}
-
-
-def _change_plan(state: MarketState, number: int, plan: Iterable[job_pb.PlanStop], spare: Mapping[str, int]) -> None:
-    state.delays.change_plan(number, awaited_stops(plan, spare), state.time_us)

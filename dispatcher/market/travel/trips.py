@@ -8,11 +8,11 @@ from typing import NamedTuple
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import exact_duration_text
-from dispatcher.core.times import SECOND, micros
+from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market.job_model.orders import field_of
 from dispatcher.market.job_model.promises import trip_of
 from dispatcher.market.job_model.schedule import Leg, Trip, legs_of, paced_us, set_legs, visits_of
-from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, route_of, stops_passed
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, route_of, stops_passed, wanted_us
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.roads import MeasuredLeg, measured_leg, priced_profile
 from dispatcher.money.prices import Served
@@ -48,15 +48,14 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
         left, job.trip_source = _rounded(measured, visit.rank), max(job.trip_source, measured.source)
         legs.append(Leg(done.metres + left.metres, done.seconds + left.seconds))
         start, done = visit.point, Leg(0, 0)
-    trip = Trip.of(visits, paced_us(legs), leaves_us if driven is None else _begun_us(state, job))
+    trip = Trip.of(visits, paced_us(legs), leaves_us if driven is None else _begun_us(job))
     set_legs(job, legs, -(-trip.duration_us // SECOND))
     check_length(state, job, trip)
 
 
-def _begun_us(state: MarketState, job: job_pb.Job) -> int:
+def _begun_us(job: job_pb.Job) -> int:
     """Return when the first stop of a picked-up job began, if it took as long as ordered."""
-    first = visits_of(job, state.job_rules.usual_service_us)[FIRST]
-    return max(micros(job.stops[FIRST].end_time) - (first.service_us or 0), first.after_us)
+    return max(micros(job.stops[FIRST].end_time) - span(job.stops[FIRST].service_time), wanted_us(job))
 
 
 def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now_us: int, *, passed: int = 0) -> Driven:
@@ -85,7 +84,7 @@ def served_part(state: MarketState, job: job_pb.Job) -> Served:
         for rank, stop in enumerate(route_of(job))
         if stop.state == job_pb.STOP_STATE_SERVED and stop.purpose != HANDOVER
     ]
-    legs, times = legs_of(job)[: max(served, default=0) + 1], trip_of(job, state.job_rules, _begun_us(state, job)).times
+    legs, times = legs_of(job)[: max(served, default=0) + 1], trip_of(job, state.job_rules, _begun_us(job)).times
     at_stops_s = sum(times[rank].left_us - times[rank].reached_us for rank in served) // SECOND
     return Served(sum(leg.metres for leg in legs), sum(leg.seconds for leg in legs) + at_stops_s, len(served[1:]))
 
