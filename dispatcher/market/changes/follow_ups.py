@@ -30,6 +30,7 @@ from dispatcher.market.job_model.stops import (
     MOST_STOPS,
     RETURN,
     SECOND_ATTEMPT,
+    dropoff_of,
     end_stop,
     is_returning,
     ordered,
@@ -161,6 +162,12 @@ def choose_follow_up(
     present, paused_us = _with_pause_as_priced(job, fixed, at_us)
     behind, ahead = route_of(job)[:fixed], route_of(present)[fixed:]
     is_return = choice.step == courier_pb.PROGRESS_STEP_RETURN
+    if behind[LAST].state == job_pb.STOP_STATE_OPEN and behind[LAST].purpose == SECOND_ATTEMPT:
+        text = "the courier is at a second attempt: report it as COMPLETED or FAILED first"
+        raise WrongState("STOP_OPEN", text, job_id=job.job_id)
+    if by == lifecycle.COURIER and not is_return and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
+        # Each further attempt and return would raise fare and pay.
+        raise WrongState("TRIED_AGAIN", "ask an operator for a further attempt at this stop", job_id=job.job_id)
     new = _only_return(job, ahead) if is_return else _attempt_first(job, stop_of(present, stop.stop_id), ahead)
     shown = None if at_us < now_us - LATE_CHOICE_US else seen_by_client(state, job, context.live.seen(job.courier_id))
     with about_field("progress.place" if by == lifecycle.COURIER else "completion.place"):
@@ -175,6 +182,14 @@ def choose_follow_up(
             ):
                 text = f"is more than {COURIER_CORRECTS_M} m from the ordered place: ask an operator to correct it"
                 raise InvalidField("place", text, "TOO_FAR")
+        if (
+            new[1:] and not is_return and stop == dropoff_of(job)
+        ):  # it stays last: the outcome and a cash fare rest on it
+            if not choice.HasField("place"):
+                raise WrongState(
+                    "STOP_ORDER", "the drop-off comes last: report the other stops first", job_id=job.job_id
+                )
+            new.append(new.pop(FIRST))
         check_edit(state, job, [*behind, *new], now_us, by_operator=True)
         changed = _priced(state, present, behind, new, paused_us, shown, now_us)
         check_vehicle(state, changed, "place")

@@ -20,6 +20,7 @@ from dispatcher.market.job_model.stops import (
     HANDOVER,
     LAST,
     PICKUP,
+    SECOND_ATTEMPT,
     StopKey,
     dropoff_of,
     is_returning,
@@ -352,13 +353,14 @@ def _event_of(job: job_pb.Job, report: Report) -> events_pb.StopReported:
 def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
     """Raise WrongState if the courier lacks a code, photo or signature for a step that is otherwise possible.
 
-    Apps may skip the reports of stops that need no proof.
+    Apps may skip the reports of ordered stops that need no proof.
     """
     if report.visit.rank == LAST and (report.step != FAILED or report.progress.nobody_there):
         for stop in job.stops[1:LAST]:
-            if stop.proof and stop.state == job_pb.STOP_STATE_OPEN:
+            if (stop.proof or stop.purpose == SECOND_ATTEMPT) and stop.state == job_pb.STOP_STATE_OPEN:
                 text = (
-                    f"stop {stop.stop_id} needs a proof: report it as COMPLETED or FAILED before you complete the job"
+                    f"stop {stop.stop_id} {'needs a proof' if stop.proof else 'is a second attempt'}: "
+                    "report it as COMPLETED or FAILED before you complete the job"
                 )
                 raise WrongState("STOP_OPEN", text, job_id=job.job_id)
     if report.stop.proof and report.step in (PICKED_UP, COMPLETED):

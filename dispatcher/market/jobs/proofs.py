@@ -34,17 +34,6 @@ def stop_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop) -> str:
     return f"{digits % 10**DIGITS:0{DIGITS}d}"
 
 
-def _check_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, given: str) -> None:
-    name = stop_text(stop)
-    if not given:
-        where = name if stop.purpose == BETWEEN else f"the {name}"
-        text = f"this job needs its {name} code: ask for it at {where}, and send it in the field code"
-        raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
-    if given != stop_code(state, job, stop):
-        text = f"this is not the {name} code of job {job.job_id!r}: ask for the code again"
-        raise WrongState(WRONG_CODE, text, job_id=job.job_id)
-
-
 # --- Photos and signatures
 
 # Limits the files of a stop, so that couriers cannot fill the storage.
@@ -67,10 +56,16 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
 
 def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code: str) -> None:
     """Raise WrongState if an open stop cannot be completed, because the proof that it requires is missing."""
-    required = stop.proof
+    required, name = stop.proof, stop_text(stop)
     if required == job_pb.PROOF_KIND_CODE:
-        _check_code(state, job, stop, code)
+        if not code:
+            where = name if stop.purpose == BETWEEN else f"the {name}"
+            text = f"this job needs its {name} code: ask for it at {where}, and send it in the field code"
+            raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
+        if code != stop_code(state, job, stop):
+            text = f"this is not the {name} code of job {job.job_id!r}: ask for the code again"
+            raise WrongState(WRONG_CODE, text, job_id=job.job_id)
     elif required and all((proof.kind, proof.stop) != (required, stop.stop_id) for proof in job.proofs):
-        kind, what = choice_text(job_pb.ProofKind, required), stop_text(stop) if stop.purpose == BETWEEN else "this job"
+        kind, what = choice_text(job_pb.ProofKind, required), name if stop.purpose == BETWEEN else "this job"
         text = f"{what} needs a {kind} as proof of delivery: call AddProof, then report COMPLETED again"
         raise WrongState("PROOF_REQUIRED", text, job_id=job.job_id, kind=kind)

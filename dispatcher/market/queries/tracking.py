@@ -195,7 +195,9 @@ def _shown(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> 
     own = {stop: at_us for stop, at_us in zip(view.stops, times, strict=True) if stop.job_id == job_id}
     waits = state.delays.stops.get(state.courier_index[driver.courier_id], ())
     spare_s = next((one.spare_s for one in waits if one.job_id == job_id), 0)
-    times_us = own if view.as_planned else with_later_jobs(state, own, spare_s, now_us)
+    times_us = (
+        own if view.as_planned or not state.job_rules.shares_en_route else with_later_jobs(state, own, spare_s, now_us)
+    )
     stops_before = next((index for index, stop in enumerate(ahead) if stop.job_id == job_id), 0)
     courier = job_pb.JobCourier(vehicle_type=driver.profile.vehicle_type, stops_before=stops_before)
     if driver.courier_id in state.profiles:

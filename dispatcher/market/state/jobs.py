@@ -60,10 +60,6 @@ MOST_ADDED_SHARE = 0.75
 HALF_LIFE_S = 300.0
 
 
-def _zeros() -> list[float]:
-    return [0.0, 0.0, 0.0]
-
-
 class OpenStop(NamedTuple):
     """A stop that an accepted job waits for. ``spare_s``: by how much later jobs could delay the job at acceptance."""
 
@@ -92,8 +88,8 @@ class StopDelays:
     """
 
     legs: list[float] = field(default_factory=lambda: [0.0] * 5)
-    spare_s2: list[float] = field(default_factory=_zeros)
-    added_s: list[float] = field(default_factory=_zeros)
+    spare_s2: list[float] = field(default_factory=lambda: [0.0] * 3)
+    added_s: list[float] = field(default_factory=lambda: [0.0] * 3)
     as_of_us: int = 0
     open_s: list[int] = field(default_factory=lambda: [0, 0, 0])
     stops: dict[int, list[OpenStop]] = field(default_factory=dict)

@@ -63,8 +63,6 @@ def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int
 
     ``times``: when they are served without later jobs. ``spare``: see ``spare_s``.
     """
-    if not state.job_rules.shares_en_route:
-        return dict(times)
     return {
         stop: now_us
         + rounded_us(state.delays.expected_wait_s(_learned_kind(stop), (served - now_us) / SECOND, spare) * SECOND)

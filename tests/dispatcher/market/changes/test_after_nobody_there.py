@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-
+from contextlib import nullcontext
 import pytest
 
 from dispatcher.core import commands
@@ -198,3 +198,31 @@ def test_neither_an_attempt_nor_a_return_is_possible_before_a_stop_has_failed(
 ) -> None:
     with pytest.raises(WrongState):
         Delivery(by, follow_up).step(step, place=place_at(DEPOT))
+
+
+def test_only_the_desk_repeats_a_chosen_attempt(by: str, follow_up: str) -> None:
+    delivery = at_closed_door(by, follow_up)
+    delivery.step("RETURN")
+    delivery.step("TRY_AGAIN")
+    delivery.step("FAILED", nobody_there=True)
+    with pytest.raises(WrongState, match="ask an operator") if by == "phone" else nullcontext():
+        delivery.step("TRY_AGAIN")
+
+
+def test_the_attempt_at_the_dropoff_stays_last_and_no_other_attempt_is_skipped(by: str, follow_up: str) -> None:
+    delivery = Delivery(by, follow_up, load=TWO, stops=[stop(BETWEEN, unloaded=ONE)], pays_cash=True)
+    delivery.step("FAILED", stop=1, nobody_there=True)
+    delivery.step("FAILED", nobody_there=True)
+    delivery.step("TRY_AGAIN", stop=1)
+    with pytest.raises(WrongState, match="comes last"):
+        delivery.step("TRY_AGAIN")
+    try_elsewhere(delivery)
+    job = delivery.bench.job()
+    assert [one.first_attempt_id for one in open_stops(job)] == [1, DROPOFF_ID]
+    assert [due.amount.minor_units for due in cash_due(job)] == [CASH + job.fare.total.minor_units]
+    delivery.step("ARRIVED", stop=1)
+    with pytest.raises(WrongState, match="is at a second attempt"):
+        delivery.step("RETURN")
+    delivery.by = "phone"
+    with pytest.raises(WrongState, match="is a second attempt"):
+        delivery.step("COMPLETED", delivery.code)

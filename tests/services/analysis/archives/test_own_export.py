@@ -23,7 +23,7 @@ from dispatcher.measures import CATALOGUE
 from dispatcher.measures.catalogue.governmentality.lockouts import lockouts
 from dispatcher.measures.catalogue.monetisation.take_rate import take_rate
 from dispatcher.measures.declaration import Value
-from dispatcher.measures.recording.handlers import RECORDING
+from dispatcher.measures.recording.handlers import RECORDING, milestone
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -199,7 +199,8 @@ def test_the_records_keep_no_id(varied: Answers) -> None:
 def test_the_work_log_has_each_kind_of_event_that_can_change_the_measures_of_a_courier() -> None:
     # Positions and the trips of jobs have files of their own.
     about_jobs = {"job_quoted", "job_placed", "job_queued", "job_expired", "stop_changed"}
-    assert set(RECORDING) - set(BODY_FIELDS) == about_jobs | {"round_settled", "zones_set", "review_opened"}
+    measured = {kind for kind, handler in RECORDING.items() if handler is not milestone}  # which only notes a sequence
+    assert measured - set(BODY_FIELDS) == about_jobs | {"round_settled", "zones_set", "review_opened"}
 
 
 @pytest.mark.parametrize(
