@@ -154,6 +154,7 @@ def steps_of(plan: list[job_pb2.PlanStop], arrive: bool) -> list[tuple[str, str]
     silence_s=st.integers(0, 1_500),
 )
 @example("plain", 1, True, [0, 1115, 1200, *[0] * 6], [False] * 9, [False] * 9, True, 485)
+@example("plain", 1, False, [0] * 9, [False] * 9, [False] * 9, False, 1)
 def test_steps_reported_late_count_as_if_they_had_been_reported_at_once(
     preset, jobs, arrive, gaps, online, disturbed, closing, silence_s
 ) -> None:
@@ -165,7 +166,8 @@ def test_steps_reported_late_count_as_if_they_had_been_reported_at_once(
         steps = [one for one in steps if one[0] == steps[0][0]]
     moment, waiting = at_once.now, []
     for place, (job_id, step) in enumerate(steps):
-        moment += gaps[place] * SECOND
+        # The time of a late report counts only if a vehicle can have made the trip.
+        moment += max(gaps[place], 60 if step == "COMPLETED" else 0) * SECOND
         at_once.now = moment
         report(at_once, step, job_id)
         waiting.append((step, job_id, moment))
