@@ -6,12 +6,15 @@ from math import ceil
 
 import numpy as np
 
+from dispatcher import policy
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
 from geo.positions.live_index import PositionUpdates
+from geo.travel.roads.model import Roads
 from geo.units import Ints, to_e7
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -26,18 +29,27 @@ def between(start: LatLng, end: LatLng, share: float) -> LatLng:
     return start[0] + share * (end[0] - start[0]), start[1] + share * (end[1] - start[1])
 
 
+def with_sharing(chosen: policy_pb.Policy) -> policy_pb.Policy:
+    """Return a copy of a policy in which a courier can have many jobs."""
+    chosen = copied(chosen)
+    chosen.matching.CopyFrom(policy.load("delivery").matching)
+    return chosen
+
+
 class PhoneBench(Bench):
     """A bench with one courier, Bo. ``at``: where his phone is."""
 
-    def __init__(self, chosen: policy_pb.Policy, zones: str = "") -> None:
+    def __init__(self, chosen: policy_pb.Policy, zones: str = "", roads: Roads | None = None) -> None:
         chosen.reviews.second_opinion_basis_points = 0
-        super().__init__(chosen, zones)
+        super().__init__(chosen, zones, roads)
         self.at = HERE
         self.restart()
 
     def restart(self) -> None:
         """Forget all that is not on the log."""
+        roads = self.market.state.roads
         self.market, self._trail = Market.restore(self.market.snapshot()), PositionTrail()
+        self.market.use_roads(roads)
         self.market.use_phones(Phones(lambda _courier_id: self._trail.of(1), self._positions_e7))
 
     def _positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:

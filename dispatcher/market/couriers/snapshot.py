@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.job_model.stops import point_of
 from dispatcher.market.state.couriers import Clock
@@ -74,6 +75,8 @@ def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
         unchecked_metres=clock.unchecked_metres,
         unproven_us=clock.unproven_us,
         unproven_metres=clock.unproven_metres,
+        odometer=clock.odometer,
+        unshown_metres=clock.unshown_metres,
         period_end=timestamp(clock.period_end_us) if clock.period_end_us else None,
     )
 
@@ -95,5 +98,7 @@ def restore_clock(saved: pb.CourierClock) -> Clock:
         saved.unchecked_metres,
         saved.unproven_us,
         saved.unproven_metres,
+        odometer=copied(saved.odometer) if saved.HasField("odometer") else None,
+        unshown_metres=saved.unshown_metres,
         period_end_us=micros(saved.period_end),
     )

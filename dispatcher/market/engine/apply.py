@@ -7,7 +7,7 @@ from operator import attrgetter, itemgetter
 from typing import Any
 
 from dispatcher.core.complete import complete
-from dispatcher.core.events import BODIES, WITH_POSTINGS
+from dispatcher.core.events import BODIES, WITH_POSTINGS, bodies_with
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, event_micros, micros, span
 from dispatcher.market.changes import apply as changes
@@ -29,6 +29,7 @@ Event = events_pb.Event
 # For this long, a courier can report work on a job that they lost because their phone was silent.
 INTERRUPTED_US = 24 * 3600 * SECOND
 _TIME_US, _SECOND_ITEM = attrgetter("time_us"), itemgetter(1)
+_WITH_ODOMETER = bodies_with("odometer")
 _WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported", "job_handed_over"})
 
 
@@ -50,6 +51,9 @@ def apply(state: MarketState, event: Event) -> None:
         accounts.post(state.balances, getattr(event, body).postings, event.time)
     if body in _WITH_EVIDENCE and (step := getattr(event, body)).HasField("evidence"):
         state.evidence[step.job_id] = copied(step.evidence)
+    if body in _WITH_ODOMETER and (step := getattr(event, body)).HasField("odometer"):
+        clock = state.clocks[step.courier_id]
+        clock.unshown_metres, clock.odometer = clock.unshown_at(step.odometer.metres), copied(step.odometer)
     if state.time_us > state.forget_us:
         _drop_old_records(state)
 

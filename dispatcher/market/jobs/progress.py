@@ -36,7 +36,7 @@ from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
 from dispatcher.market.jobs.plan_repair import keep_plan_valid
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
-from dispatcher.market.payments.evidence import reach_of, trail_of
+from dispatcher.market.payments.odometer import reach_of, trail_of
 from dispatcher.market.shared.job_checks import check_open, held_job
 from dispatcher.market.shared.plausibility import facts, flag_progress
 from dispatcher.market.state.drafts import Drafts

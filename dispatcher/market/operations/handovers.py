@@ -31,6 +31,7 @@ from dispatcher.market.jobs.progress import job_floor
 from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
 from dispatcher.market.operations.decide import about_job
 from dispatcher.market.payments.evidence import JobTrail
+from dispatcher.market.payments.odometer import Odometer
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, record, required
 from dispatcher.market.shared.job_checks import about_field, check_room_for_stops
@@ -78,7 +79,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     handed.job.CopyFrom(changed)
     handed.postings.CopyFrom(ledger.handover(job, earned))
     if state.phones is not None:
-        trail = JobTrail(state.supposing(changed), changed, now_us)
+        trail = JobTrail(state.supposing(changed), changed, Odometer(state, job.courier_id, now_us), now_us)
         trail.record.Clear()
         trail.vouch(last_handover(changed), now_us)
         handed.evidence.CopyFrom(trail.record)

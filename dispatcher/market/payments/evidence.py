@@ -15,19 +15,16 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.market.job_model.stops import FIRST, route_of
+from dispatcher.market.payments.odometer import JITTER_M, TRAIL_GAP_US, Odometer, reach_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
-from geo.positions.presence import Reach, Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 
-# Less progress than this, in metres, can be the jitter of a phone that lies still.
-JITTER_M = 200.0
 # A position within this many metres of a stop is at the stop, unless the policy has its own plausibility bounds.
 AT_STOP_M = 500.0
 # Positions cannot show that a courier has driven a shorter leg than this, in metres.
@@ -36,14 +33,8 @@ SHORTEST_LEG_M = 300.0
 UNKNOWN_M = 2e7
 # A leg is complete if less than this share of it, and less than AT_STOP_M, remains.
 LEG_TOLERANCE = 0.25
-# The trail keeps a position about this often, so it cannot date an arrival more exactly.
-TRAIL_GAP_US = 150 * SECOND
 # An ordinary job takes up to SLOW_FACTOR times its expected duration, plus SLOW_US.
 SLOW_FACTOR, SLOW_US = 2, 3600 * SECOND
-# A courier may leave out this much of the time that the client has ordered at the stops.
-SHORT_US = 900 * SECOND
-# The highest speed, and the largest error of a position, when positions are compared with reported times.
-FASTEST_MPS, POSITION_ERROR_M = 40.0, 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,33 +45,18 @@ class Finding:
     facts: tuple[pb.ImplausibleFact, ...] = ()
 
 
-def reach_of(policy: policy_pb.Policy) -> Reach:
-    """Return how far a courier can get in a time."""
-    return Reach(FASTEST_MPS, POSITION_ERROR_M, policy.travel.HasField("planar"))
-
-
-def trail_of(state: MarketState, courier_id: str, since_us: int = 0) -> Sightings:
-    """Return the recent positions of a courier's phone without outliers; none in a market without phones."""
-    if state.phones is None:
-        return Sightings.none()
-    return without_outliers(state.phones.trail(courier_id).since(since_us), reach_of(state.policy))
-
-
 class JobTrail:
     """The positions of a job's courier during this shift, compared with the job's stops.
 
     A stop is an index in the job's route. Times are market time in microseconds.
     """
 
-    def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:
-        self._state, self.job, self._now_us = state, job, now_us
+    def __init__(self, state: MarketState, job: job_pb.Job, odometer: Odometer, now_us: int) -> None:
+        self._state, self.job, self._odometer, self._now_us = state, job, odometer, now_us
         self._reach, bounds = reach_of(state.policy), state.job_rules.plausibility
         self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
         self._points = [visit.point for visit in state.visits[job.job_id]]
         self._picked_up_us, self._last = micros(job.stops[FIRST].end_time), len(self._points) - 1
-        # A job that has come back after a silence is older than the shift.
-        online_us = min(micros(state.couriers[job.courier_id].online_time), micros(job.assign_time)) // 1000 * 1000
-        self._seen = trail_of(state, job.courier_id, online_us)
         # A job that was picked up before the market kept evidence begins at its first stop.
         self.record = copied(
             state.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._picked_up_us))
@@ -94,11 +70,6 @@ class JobTrail:
         # Without a position, the next leg counts only from the first position that follows.
         record.stop, record.off_metres = stop, metres[times_us <= at_us + TRAIL_GAP_US].min(initial=UNKNOWN_M)
         record.time.CopyFrom(timestamp(at_us))
-        if stop == FIRST:
-            # A late report adds trip time only from when positions show that the courier has left the first stop.
-            gone_us = times_us[(times_us > at_us) & (metres > self._at_stop_m)].min(initial=self._now_us)
-            late_us = min(int(gone_us), self._now_us) - at_us - 2 * TRAIL_GAP_US
-            record.late.CopyFrom(duration(max(late_us, 0)))
 
     def vouch(self, stop: int, at_us: int) -> None:
         """Add to the record that the courier has driven all legs up to a stop and left it, by an operator's word."""
@@ -122,10 +93,9 @@ class JobTrail:
     def finding(self, *, is_abandoned: bool = False) -> Finding:
         """Return how much of the job's work so far the evidence supports.
 
-        ``is_abandoned``: the job ends without its fare. Then only the trip counts, and no ordered time.
+        ``is_abandoned``: the job ends without its fare. Then ordered time does not make it an ordinary job.
         """
-        drive = self._trip(is_abandoned=is_abandoned) if self._picked_up_us else self._drive_to_first_stop(JITTER_M)
-        time = self._time(is_abandoned=is_abandoned)
+        drive, time = self._drive(), self._time(is_abandoned=is_abandoned)
         return Finding(drive.share * time.share, drive.facts + time.facts)
 
     def served_share(self) -> float:
@@ -135,31 +105,19 @@ class JobTrail:
         served_m = self._legs_m(max(served, default=FIRST))
         return min(self._driven_m(self._last) / served_m, 1.0) if served_m else 1.0
 
-    def _drive_to_first_stop(self, least_m: float) -> Finding:
-        """Check that the courier has come ``least_m`` nearer to the first stop, and was there if they reported it."""
-        times_us, metres = self._around(FIRST, micros(self.job.assign_time))
-        has_arrived = self.job.stops[FIRST].HasField("arrive_time") or self._picked_up_us
-        is_there = not has_arrived or metres.min(initial=np.inf) <= self._at_stop_m
-        if is_there and self._approach_m(times_us, metres) >= least_m:
-            return Finding(1.0)
-        return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS),))
-
-    def _trip(self, *, is_abandoned: bool) -> Finding:
-        trip_m = self._legs_m(self._last)
-        if not trip_m:
-            # Positions cannot show so short a trip, but they can show the drive to its start.
-            if not is_abandoned and self._drive_to_first_stop(SHORTEST_LEG_M).share:
-                return Finding(1.0)
-            return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_LENGTH),))
-        left_m = trip_m - self._driven_m(self._last)
-        if left_m < 1:
+    def _drive(self) -> Finding:
+        """Check that the courier has driven the trip. Without a trip that positions can show, any movement counts."""
+        trip_m = self._legs_m(self._last) if self._picked_up_us else 0
+        if not trip_m and not self._odometer.has_moved(self.job):
+            return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_ODOMETER),))
+        if (left_m := trip_m - self._driven_m(self._last)) < 1:
             return Finding(1.0)
         elapsed = duration(max(self._now_us - self._picked_up_us, 0))
         fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, metres=left_m, elapsed=elapsed)
         return Finding(1 - left_m / trip_m, (fact,))
 
     def _time(self, *, is_abandoned: bool) -> Finding:
-        """Check that the job took neither hours more than expected, nor less than the client has ordered."""
+        """Check that the job did not take hours more than expected."""
         job, courier = part_of_courier(self.job), self._state.couriers[self.job.courier_id]
         assigned_us, trip_us = micros(job.assign_time), span(job.trip_duration)
         spent_us = self._now_us - assigned_us
@@ -175,10 +133,6 @@ class JobTrail:
         if engaged_us > ordinary_us:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
             return Finding(ordinary_us / engaged_us, (fact,))
-        missing_us = span(job.stop_duration) - spent_us if self._picked_up_us else 0
-        if missing_us > SHORT_US:
-            fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_ORDERED_TIME, elapsed=duration(missing_us))
-            return Finding(1 - missing_us / trip_us, (fact,))
         return Finding(1.0)
 
     def _legs_m(self, last: int) -> float:
@@ -218,7 +172,7 @@ class JobTrail:
         speed_mps = (metres.item(index - 1) - metres.item(index)) * SECOND / last_us
         return min(max(speed_mps, 0.0), self._reach.fastest_mps) * gap_us / SECOND
 
-    def _approach_m(self, times_us: Ints, metres: Floats, most_m: float = np.inf) -> float:
+    def _approach_m(self, times_us: Ints, metres: Floats, most_m: float) -> float:
         """Return by how many metres the courier has come nearer to a stop, from at most ``most_m`` away.
 
         ``metres``: the distance to the stop at each of ``times_us``, shape (n,). Jumps that are too fast for a vehicle
@@ -231,7 +185,7 @@ class JobTrail:
 
     def _around(self, stop: int, from_us: int) -> tuple[Ints, Floats]:
         """Return times and metres to a stop, shape (n,), of the last position before ``from_us`` and all later ones."""
-        seen: Sightings = self._seen
+        seen = self._odometer.seen
         first = max(int(np.searchsorted(seen.times_us, from_us, "right")) - 1, 0)
         latitude, longitude = map(np.array, self._points[stop])
         metres = self._reach.metres(seen.latitudes[first:], seen.longitudes[first:], latitude, longitude)

@@ -7,6 +7,7 @@ a shift needs no rule about evidence.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from math import ceil
 
 from dispatcher.core.messages import copied
@@ -14,20 +15,21 @@ from dispatcher.core.reasons import why_of, with_why
 from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
 from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP_ID, route_of, stop_of
-from dispatcher.market.payments.evidence import TRAIL_GAP_US, Finding, JobTrail, time_away_us
+from dispatcher.market.payments.evidence import Finding, JobTrail, time_away_us
 from dispatcher.market.payments.holds import Hold, draft_hold
+from dispatcher.market.payments.odometer import TRAIL_GAP_US, Odometer
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
 from dispatcher.money.prices import Waiting
-from dispatcher.money.tariffs import BASIS_POINTS, rounded, tariff_for
+from dispatcher.money.tariffs import BASIS_POINTS, MAX_SUM, rounded, tariff_for
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
-WAITING, TOP_UP = types_pb.PRICE_LINE_KIND_WAITING, types_pb.PRICE_LINE_KIND_TOP_UP
+WAITING = types_pb.PRICE_LINE_KIND_WAITING
 DURATION = pb.PLAUSIBILITY_CHECK_DURATION
 ENDS_STOP = (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
 # Expenses are held if the evidence supports less than this share of their job.
@@ -47,18 +49,24 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
         return
     events = list(drafts.events)
     by_operator = any(event.HasField("operator_acted") for event in events)
+    odometers: dict[str, Odometer] = {}  # one decision can end several jobs of a courier
+
+    def odometer(courier_id: str) -> Odometer:
+        return odometers.get(courier_id) or odometers.setdefault(courier_id, Odometer(state, courier_id, now_us))
+
     for event in events:
         hold = None
         match body := getattr(event, event.WhichOneof("body")):
             case events_pb.JobPickedUp():
-                _record_stop(state, body, PICKUP_ID, now_us)
+                _record_stop(state, body, odometer(body.courier_id), PICKUP_ID, now_us)
             case events_pb.StopReported() if body.step in ENDS_STOP:
-                _record_stop(state, body, body.stop, now_us)
+                _record_stop(state, body, odometer(body.courier_id), body.stop, now_us)
             case events_pb.JobReleased():
-                body.unproven_basis_points = _unproven(JobTrail(state, state.jobs[body.job_id], now_us).finding())
+                trail = JobTrail(state, state.jobs[body.job_id], odometer(body.courier_id), now_us)
+                body.unproven_basis_points = _unproven(trail.finding())
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
                 if not body.occurred.by_operator:  # an operator who records the end vouches for the whole job
-                    hold = _settle_job(state, body, now_us, by_operator=by_operator)
+                    hold = _settle_job(state, body, odometer(body.courier_id), now_us, by_operator=by_operator)
             case events_pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
                 lines = ledger.expense_lines([body.expense])
                 fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
@@ -68,7 +76,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
             case events_pb.CourierOffline() if body.top_up.minor_units:
                 hold = _settle_shift(state, body, now_us)
             case events_pb.PeriodSettled() if body.top_up.minor_units:
-                hold = _settle_period(state, body, now_us)
+                hold = _settle_period(state, body, odometer(body.courier_id), now_us)
         if hold is not None and (hold.pay or hold.charges):
             draft_hold(state, hold, body.postings, now_us, drafts)
 
@@ -76,17 +84,45 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 # --- Jobs
 
 
+@dataclass(slots=True)
+class _Bill:
+    """The lines of a job that its courier gets and its client pays at once, and those that are held."""
+
+    pay: list[types_pb.PriceLine]
+    charges: list[types_pb.PriceLine]
+    hold: Hold
+
+    @classmethod
+    def of(cls, job: job_pb.Job, body: Settling) -> _Bill:
+        """Return the lines of the event that ends a job, with nothing held."""
+        charges = ledger.lines_of(body.postings, ledger.CLIENT)
+        if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
+            charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
+        return cls(ledger.lines_of(body.postings, ledger.COURIER), charges, Hold(job.courier_id, job))
+
+    def withhold(self, pay: int, charge: int, kind: types_pb.PriceLineKind | None = None) -> bool:
+        """Hold up to these amounts of the lines of a kind, or of all lines. Return whether anything was held."""
+        self.hold.pay += (of_pay := _take(self.pay, pay, kind))
+        self.hold.charges += (of_charges := _take(self.charges, charge, kind))
+        return bool(of_pay or of_charges)
+
+
 def _record_stop(
-    state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported, stop_id: int, now_us: int
+    state: MarketState,
+    body: events_pb.JobPickedUp | events_pb.StopReported,
+    odometer: Odometer,
+    stop_id: int,
+    now_us: int,
 ) -> None:
     job, at_us = state.jobs[body.job_id], occurred_us(body, now_us)
-    trail, stop = JobTrail(state, job, now_us), route_of(job).index(stop_of(job, stop_id))
+    trail, stop = JobTrail(state, job, odometer, now_us), route_of(job).index(stop_of(job, stop_id))
     if body.occurred.by_operator:
         trail.vouch(stop, at_us)
     else:
         trail.leave(stop, at_us)
         _check_waiting(state, trail, body, stop, at_us)
     body.evidence.CopyFrom(trail.record)
+    body.odometer.CopyFrom(odometer.reading)
 
 
 def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int, at_us: int) -> None:
@@ -107,71 +143,84 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     record.absent_pay_minor_units += pay
 
 
-def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator: bool) -> Hold | None:
+def _settle_job(state: MarketState, body: Settling, odometer: Odometer, now_us: int, *, by_operator: bool) -> Hold:
     """Return what to hold of a job that ends.
 
-    The platform's own money is what the courier gets beyond what the client pays. The courier gets the share of it that
-    the evidence supports, or all of it if an operator ends the job.
+    The platform's own money is what the courier gets beyond the client's charge. Unless an operator ends the job, it
+    is paid for the supported share of the job, and only as far as the odometer earns it.
     """
     job = state.jobs[body.job_id]
     # After lost contact, the market has waited for the phone. That time does not make the job a long one.
     is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE
-    trail = JobTrail(state, job, micros(state.couriers[job.courier_id].silent_since) if is_lost else now_us)
-    is_abandoned = isinstance(body, events_pb.JobFailed) and not body.returned
-    is_done = not (is_abandoned or isinstance(body, events_pb.JobCancelled))
-    finding, hold = trail.finding(is_abandoned=is_abandoned), Hold(job.courier_id, job)
+    trail = JobTrail(state, job, odometer, micros(state.couriers[job.courier_id].silent_since) if is_lost else now_us)
+    finding = trail.finding(is_abandoned=isinstance(body, events_pb.JobFailed) and not body.returned)
     body.unproven_basis_points = _unproven(finding)
-    pay = ledger.lines_of(body.postings, ledger.COURIER)
-    charges = ledger.lines_of(body.postings, ledger.CLIENT)
-    if not isinstance(body, events_pb.JobCancelled):
-        _check_waiting(state, trail, body, LAST, occurred_us(body, now_us))
-    if is_done and not isinstance(body, events_pb.JobCancelled):
-        charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
-        if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
-            _add_fact(hold, pb.PLAUSIBILITY_CHECK_LATE_REPORT, span(trail.record.late), _take(pay, late_top_up, TOP_UP))
+    bill, at_us = _Bill.of(job, body), occurred_us(body, now_us)
     if isinstance(body, events_pb.JobCancelled):
-        arrived_us, ended_us = micros(job.stops[FIRST].arrive_time), occurred_us(body, now_us)
-        if arrived_us and 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
-            # Only the courier says that they have waited, that the client did not come, or that they have arrived.
-            holds_fee = body.by == job_pb.ACTOR_COURIER or (not by_operator and absent_us == ended_us - arrived_us)
-            hold.charges += _take(charges, _total(charges) if holds_fee else 0)
-            if (waited := _take(pay, _total(pay), None if holds_fee else WAITING)) or holds_fee:
-                _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us, waited)
-    elif trail.record.absent_fare_minor_units or trail.record.absent_pay_minor_units:
-        hold.charges += _take(charges, trail.record.absent_fare_minor_units, WAITING)
-        absent_pay = _take(pay, trail.record.absent_pay_minor_units, WAITING)
-        _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, span(trail.record.absent), absent_pay)
-    if (
-        job.HasField("follow_up")
-        and not by_operator
-        and not (is_done and finding.share == 1 and _has_paused(job, body, now_us))
-    ):
-        # Only the courier says that nobody was there.
-        hold.charges += _take(charges, job.follow_up.fare_minor_units if is_done else 0)
-        if (added := _take(pay, job.follow_up.pay_minor_units)) or is_done:
-            _add_fact(hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0, added)
-    unserved = 1 - trail.served_share() if isinstance(body, events_pb.JobFailed) and not by_operator else 0
-    doubted = _take(charges, ceil(_total(charges) * unserved))
-    unsupported = _take(pay, _total(doubted))
-    if not isinstance(body, events_pb.JobCancelled) and any(fact.check == DURATION for fact in finding.facts):
-        # A client who has left at the last stop cannot see for how long the courier stays there.
-        doubted += _take(charges, body.fare_waiting.minor_units, WAITING)
-        unsupported += _take(pay, body.pay_waiting.minor_units if body.fare_waiting.minor_units else 0, WAITING)
-    # This comes last, because a held charge covers no pay.
-    from_platform = 0 if by_operator else max(_total(pay) - _total(charges), 0)
-    unsupported += _take(pay, ceil(from_platform * (1 - finding.share)))
+        _check_fee(bill, trail, body, at_us, by_operator=by_operator)
+    else:
+        _check_waiting(state, trail, body, LAST, at_us)
+        _check_fare(bill, trail, finding, body, at_us, by_operator=by_operator)
+    # This comes after the charges, because a held charge covers no pay.
+    from_platform = 0 if by_operator else _total(bill.pay) - _total(bill.charges)
+    bill.withhold(ceil(from_platform * (1 - finding.share)), 0)
     expenses = ledger.expense_lines(part_of_courier(job).expenses) if holds_expenses(body) else []
-    if unsupported or doubted or expenses:
-        hold.pay += unsupported + expenses
-        hold.charges += doubted + expenses
-        hold.facts += finding.facts
-    is_slight = max(_total(hold.pay), _total(hold.charges)) <= TOLERANCE * finding.share * _total(pay)
-    return None if is_slight else hold
+    bill.hold.pay += expenses
+    bill.hold.charges += expenses
+    bill.hold.facts += finding.facts
+    if max(_total(bill.hold.pay), _total(bill.hold.charges)) <= TOLERANCE * finding.share * _total(bill.pay):
+        bill = _Bill.of(job, body)
+    if not by_operator:
+        _check_odometer(bill, odometer, job, body)
+    body.odometer.CopyFrom(odometer.reading)
+    return bill.hold
 
 
-def _has_paused(job: job_pb.Job, body: Settling, now_us: int) -> bool:
+def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job, body: Settling) -> None:
+    """Hold the pay beyond the charges that the odometer does not earn. Compensation for a fault needs none."""
+    is_compensated = isinstance(body, events_pb.JobCancelled) and body.fault == job_pb.FAULT_PLATFORM
+    wanted = _total([line for line in bill.pay if not is_compensated or line.kind == WAITING]) - _total(bill.charges)
+    if wanted > 0 and wanted > (earned := odometer.draw(job, wanted)):
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_ODOMETER, 0, _take(bill.pay, wanted - earned))
+
+
+def _check_fee(bill: _Bill, trail: JobTrail, body: events_pb.JobCancelled, at_us: int, *, by_operator: bool) -> None:
+    """Hold the fee and the waiting of a cancellation, if only the courier says that they were at the pickup."""
+    arrived_us = micros(trail.job.stops[FIRST].arrive_time)
+    if arrived_us and 2 * (absent_us := trail.absent_us(FIRST, arrived_us, at_us)) > at_us - arrived_us:
+        holds_fee = body.by == job_pb.ACTOR_COURIER or (not by_operator and absent_us == at_us - arrived_us)
+        if bill.withhold(MAX_SUM, MAX_SUM if holds_fee else 0, None if holds_fee else WAITING):
+            _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us)
+
+
+def _check_fare(
+    bill: _Bill,
+    trail: JobTrail,
+    finding: Finding,
+    body: events_pb.JobCompleted | events_pb.JobFailed,
+    at_us: int,
+    *,
+    by_operator: bool,
+) -> None:
+    """Hold the charges of a trip that its client cannot check and that positions do not show, with their pay."""
+    job, record = trail.job, trail.record
+    is_done = isinstance(body, events_pb.JobCompleted) or body.returned
+    if bill.withhold(record.absent_pay_minor_units, record.absent_fare_minor_units, WAITING):
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_WAITING, span(record.absent))
+    # Only the courier says that nobody was there.
+    is_shown = by_operator or (is_done and finding.share == 1 and _has_paused(job, at_us))
+    if not is_shown and bill.withhold(job.follow_up.pay_minor_units, job.follow_up.fare_minor_units if is_done else 0):
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0)
+    if isinstance(body, events_pb.JobFailed) and not by_operator:
+        unserved = ceil(_total(bill.charges) * (1 - trail.served_share()))
+        bill.withhold(unserved, unserved)
+    if body.fare_waiting.minor_units and any(fact.check == DURATION for fact in finding.facts):
+        # A client who has left at the last stop cannot see for how long the courier stays there.
+        bill.withhold(body.pay_waiting.minor_units, body.fare_waiting.minor_units, WAITING)
+
+
+def _has_paused(job: job_pb.Job, last_us: int) -> bool:
     """Return whether no stop after the pickup has ended before its window, such as that of a second attempt."""
-    last_us = occurred_us(body, now_us)
     return all((micros(stop.end_time) or last_us) + TRAIL_GAP_US >= micros(stop.after) for stop in route_of(job)[1:])
 
 
@@ -185,21 +234,6 @@ def _settle_reservation(state: MarketState, body: events_pb.ReservationEnded) ->
     pay, charges = (ledger.lines_of(body.postings, account) for account in (ledger.COURIER, ledger.CLIENT))
     fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS)
     return Hold(body.courier_id, state.jobs[body.job_id], _take(pay, _total(pay) - _total(charges)), [], [fact])
-
-
-def _late_top_up(state: MarketState, job: job_pb.Job, record: events_pb.JobEvidence, at_us: int) -> int:
-    """Return what the floor of a job pays for time that only a late report adds, in minor units."""
-    trip_s, metres = (at_us - micros(job.stops[FIRST].end_time)) // SECOND, job.trip_distance_metres
-    shown_s = max(trip_s - record.late.seconds, 0)
-    return max(
-        (
-            floors.job_due(rule, trip_s, metres) - floors.job_due(rule, shown_s, metres)
-            for policy in state.policies_since(job.policy_version)
-            for rule in policy.floor.per_job
-            if rule.kind == job.kind
-        ),
-        default=0,
-    )
 
 
 def _unproven(finding: Finding) -> int:
@@ -219,15 +253,17 @@ def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: in
     return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
 
 
-def _settle_period(state: MarketState, body: events_pb.PeriodSettled, now_us: int) -> Hold:
+def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
     """Return what to hold of the floor for engaged time: the part for jobs that the evidence does not support."""
     courier, clock = state.couriers[body.courier_id], state.clocks[body.courier_id]
     # Jobs in progress count as far as they have come.
     open_share = max(
-        (_unproven(JobTrail(state, state.jobs[job_id], now_us).finding()) for job_id in courier.job_ids), default=0
+        (_unproven(JobTrail(state, state.jobs[job_id], odometer, now_us).finding()) for job_id in courier.job_ids),
+        default=0,
     )
     unproven_us = clock.unproven_us + rounded(clock.unchecked_until(courier.state, now_us) * open_share, BASIS_POINTS)
     unproven_m = clock.unproven_metres + rounded(clock.unchecked_metres * open_share, BASIS_POINTS)
+    unproven_m = max(unproven_m, clock.unshown_at(odometer.total.metres))
     due, supported = (
         max(
             floors.engaged_due(policy.floor.engaged, time_us // SECOND, metres)
@@ -258,7 +294,7 @@ def _floor_hold(
 # --- Lines
 
 
-def _add_fact(hold: Hold, check: pb.PlausibilityCheck, time_us: int, pay: list[types_pb.PriceLine]) -> None:
+def _add_fact(hold: Hold, check: pb.PlausibilityCheck, time_us: int, pay: Sequence[types_pb.PriceLine] = ()) -> None:
     hold.pay += pay
     hold.facts.append(pb.ImplausibleFact(check=check, elapsed=duration(time_us)))
 

@@ -57,6 +57,7 @@ _FACT_TEXTS = complete(
             "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
         ),
         pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("the phone's positions do not show {far} of the trip"),
+        pb.PLAUSIBILITY_CHECK_ODOMETER: N_("the phone's positions show too little distance and time for this pay"),
         pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_("the stops are too close together for positions to show a trip"),
         pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_("the phone's positions do not show a drive to the pickup"),
         pb.PLAUSIBILITY_CHECK_WAITING: N_("the phone was away from the stop for {elapsed} of the reported waiting"),

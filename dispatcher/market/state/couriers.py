@@ -274,6 +274,9 @@ class Clock:
     unproven_metres: int = 0
     # Fixed when the pay period begins, so that no change of the time zone moves it. 0 in a market without a time zone.
     period_end_us: int = 0
+    # The last reading, and by how much the engaged distance of the pay period exceeds what the readings have added.
+    odometer: events_pb.OdometerReading | None = None
+    unshown_metres: int = 0
 
     def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
         """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
@@ -299,6 +302,12 @@ class Clock:
         """Count engaged metres."""
         self.engaged_metres = saturated(self.engaged_metres + metres)
         self.unchecked_metres = saturated(self.unchecked_metres + metres)
+        if self.odometer is not None:
+            self.unshown_metres = saturated(self.unshown_metres + metres)
+
+    def unshown_at(self, odometer_metres: int) -> int:
+        """Return ``unshown_metres`` for a later reading of the odometer."""
+        return 0 if self.odometer is None else saturated(self.unshown_metres + self.odometer.metres - odometer_metres)
 
     def end_job(self, unproven_basis_points: int) -> None:
         """Count a share of the engaged time and distance since the last job as unproven."""
@@ -322,7 +331,7 @@ class Clock:
         """Begin a pay period."""
         self.period_policy, self.period_end_us = policy_version, end_us
         self.period_start_us, self.engaged_us, self.engaged_metres, self.earned = now_us, 0, 0, 0
-        self.unchecked_us = self.unchecked_metres = self.unproven_us = self.unproven_metres = 0
+        self.unchecked_us = self.unchecked_metres = self.unproven_us = self.unproven_metres = self.unshown_metres = 0
 
     def end_period(self) -> None:
         """End the pay period, without a new one."""

@@ -55,18 +55,17 @@ _NOT_MEASURED = N_(
     "these parameters, and ten people or more."
 )
 _NOT_SHOWN = N_("Your positions do not show the trip, the drive to the pickup, or a second attempt or return.")
-_ODD_TIME = N_("A job took far longer than expected, ended before the ordered time, or its pickup was reported late.")
 _NO_SUPPORT = N_("Your positions do not support the jobs behind an expense or behind a pay floor.")
 _HOLDS = complete(
     {
         pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: _NOT_SHOWN,
         pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: _NOT_SHOWN,
         pb.PLAUSIBILITY_CHECK_FOLLOW_UP: _NOT_SHOWN,
-        pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_("The stops are too close together for positions to show a trip."),
+        pb.PLAUSIBILITY_CHECK_ODOMETER: N_(
+            "Your pay beyond the client's charge exceeds the tariff for the distance and time that your positions show."
+        ),
         pb.PLAUSIBILITY_CHECK_WAITING: N_("You were away from the stop while you reported waiting."),
-        pb.PLAUSIBILITY_CHECK_DURATION: _ODD_TIME,
-        pb.PLAUSIBILITY_CHECK_ORDERED_TIME: _ODD_TIME,
-        pb.PLAUSIBILITY_CHECK_LATE_REPORT: _ODD_TIME,
+        pb.PLAUSIBILITY_CHECK_DURATION: N_("A job took far longer than expected."),
         pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: _NO_SUPPORT,
         pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: _NO_SUPPORT,
         pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
@@ -76,7 +75,8 @@ _HOLDS = complete(
     numbers_of(pb.PlausibilityCheck),
     "the grounds for holding pay in the notice",
     # These checks hold no money.
-    without={pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED, pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB},
+    without={pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED, pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB}
+    | {pb.PLAUSIBILITY_CHECK_TRIP_LENGTH, pb.PLAUSIBILITY_CHECK_ORDERED_TIME, pb.PLAUSIBILITY_CHECK_LATE_REPORT},
 )
 
 

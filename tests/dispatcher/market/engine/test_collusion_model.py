@@ -1,4 +1,4 @@
-"""A client and a courier who collude and never move gain no more than the hourly floor without a human's decision."""
+"""A client and a courier who collude gain no more than the work that positions show, without a human's decision."""
 
 from __future__ import annotations
 
@@ -19,6 +19,8 @@ from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.state.changes import ASKED
+from geo.travel.models import one_great_circle_m
+from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
@@ -33,10 +35,12 @@ from gig.v1.courier_service_pb2 import (
 from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, PlaceJobRequest, QuoteChangeRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
-from tests.dispatcher.market.engine.model_base import Model
+from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS, Model
 from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
-from tests.support.kit import HERE, THERE, LatLng, place_at, spec, stop
-from tests.support.phones import PhoneBench
+from tests.support.kit import HERE, THERE, LatLng, intervention, north, place_at, spec, stop
+from tests.support.market.operations import AGREED, to
+from tests.support.phones import PhoneBench, with_sharing
+from tests.support.river import RiverCity
 
 PRESETS = ("prop22", "plain", "city", "shared", "nyc-tlc", "colorado", "fairwork")
 POLICIES = st.tuples(st.sampled_from(PRESETS), st.booleans(), st.booleans())
@@ -245,7 +249,7 @@ class Collusion(Model):
             self._try(Command(GoOfflineRequest(courier_id="bo")))
 
     @invariant()
-    def the_pair_gains_no_more_than_the_hourly_floor(self) -> None:
+    def the_pair_gains_no_more_than_the_hourly_floor_and_their_work(self) -> None:
         self.the_log_breaks_no_invariant()
         rate, floor, online_us = 0, 0, 0
         for event in self.bench.log:
@@ -254,7 +258,10 @@ class Collusion(Model):
                 online_us = micros(event.time)
             elif event.HasField("courier_offline"):
                 floor += -(-rate * (micros(event.time) - online_us) // (3600 * SECOND))
-        assert self.ledger.accounts["courier"] + self.ledger.accounts["client"] <= floor
+        assert self.ledger.accounts["courier"] + self.ledger.accounts["client"] <= floor + self.worth_of_work()
+
+    def worth_of_work(self) -> float:
+        return 0
 
     def teardown(self) -> None:
         """End the shift and the pay period, which settles their floors."""
@@ -263,7 +270,7 @@ class Collusion(Model):
                 self._report(job_id, "FAILED")
             self._try(Command(GoOfflineRequest(courier_id="bo")))
             self.bench.wait(15 * 86_400)
-            self.the_pair_gains_no_more_than_the_hourly_floor()
+            self.the_pair_gains_no_more_than_the_hourly_floor_and_their_work()
         super().teardown()
 
 
@@ -301,3 +308,74 @@ def test_the_known_ways_to_draw_money_gain_nothing_under_any_preset(
     pair.cancel(0, 700)
     pair.teardown()
     assert pair.reached["review_opened"]
+
+
+# Two doors that are 250 m apart, and 4.25 km by road; and a place 320 m before the first.
+DOOR, OTHER_BANK, START = north(400), north(650), north(80)
+
+
+class MovingCollusion(Collusion):
+    """Bo also drives, in a city with a river. The model measures his distance and his time with jobs by itself."""
+
+    metres = engaged_s = 0.0
+
+    @initialize(chosen=POLICIES)
+    def open_market(self, chosen: tuple[str, bool, bool]) -> None:
+        self.bench = PhoneBench(with_sharing(policy_of(*chosen)), roads=Roads(RiverCity()))
+        self.bench.online(at=START)
+
+    @rule(seconds=st.sampled_from([0, 130]))
+    def wait(self, seconds: int, _jitter_m: int = 0) -> None:
+        self.drive(self.bench.at, min(seconds, 130))  # hours would earn more than any false job
+
+    @rule(goal=st.sampled_from([START, DOOR, OTHER_BANK]), seconds=st.sampled_from([10, 130]))
+    def drive(self, goal: LatLng, seconds: int) -> None:
+        if self._courier().job_ids:
+            self.metres += one_great_circle_m(*self.bench.at, *goal)
+            self.engaged_s += seconds
+        self.bench.drive(goal, seconds)
+
+    @rule(jobs=st.integers(1, 5), crossings=st.integers(0, 4), end=st.sampled_from(["FAILED", "COMPLETED", "NOBODY"]))
+    def claim_one_drive_for_many_jobs_and_stops(self, jobs: int, crossings: int, end: str) -> None:
+        self.drive(START, 130)
+        job_ids, stops = [f"job-{self.placed + n + 1}" for n in range(jobs)], [stop(DOOR), stop(OTHER_BANK)] * crossings
+        self.placed += jobs
+        ordered = spec(START, DOOR, kind=types_pb2.JOB_KIND_DELIVERY, stops=stops)
+        for job_id in job_ids:
+            self._try(Command(PlaceJobRequest(client_id="ann", spec=ordered), item_id=job_id))
+            agreed = to(mode=AGREED, accepted_violations=sorted(CONSTRAINTS))
+            self._try(intervention("assign_job", job_id, assignment=agreed, **BY_OPERATOR))
+            self._report(job_id, "PICKED_UP")
+        self.drive(DOOR, 130)
+        for job_id in job_ids:
+            for stop_id in range(1, len(stops) + 1) if end == "COMPLETED" else ():
+                self._report(job_id, end, stop=stop_id)
+            self._report(job_id, end)
+
+    def worth_of_work(self) -> float:
+        """Return the documented limit, with the highest rates of all presets, and the compensations."""
+        road_m, log = 1.5 * self.metres, self.bench.log
+        # The last position before a silence shows 10 more minutes.
+        minutes = self.engaged_s / 60 + 10 * sum(event.HasField("contact_lost") for event in log)
+        tariff = 550 * road_m / 200 + 130 * road_m / 1000 + 100 * minutes if self.metres else 0
+        return 1.2 * tariff + 300 * sum(event.job_cancelled.fault == job_pb2.FAULT_PLATFORM for event in log)
+
+
+def test_a_pair_who_move_gain_no_more_than_the_tariff_for_their_distance_and_time(size) -> None:
+    MovingCollusion.run(size, 10, ("job_failed", "review_opened"))
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("preset", PRESETS)
+@pytest.mark.parametrize("crossings", [0, 4])
+@pytest.mark.parametrize("end", ["FAILED", "COMPLETED"])
+def test_a_drive_of_320_m_earns_less_than_two_smallest_jobs_however_many_jobs_claim_it(
+    preset: str, crossings: int, end: str
+) -> None:
+    pair = MovingCollusion(Counter())
+    pair.open_market((preset, True, False))
+    pair.claim_one_drive_for_many_jobs_and_stops(5, crossings, end)
+    pair.teardown()
+    paid, charged = pair.bench.balances()
+    assert pair.reached["job_picked_up"] == 5
+    assert 0 < paid - charged < 2 * 400

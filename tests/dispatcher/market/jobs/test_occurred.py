@@ -18,7 +18,7 @@ from dispatcher.languages.reasons import sentence_of
 from dispatcher.log.projections import Rows
 from dispatcher.market import Market, queries
 from dispatcher.market.couriers.snapshot import restore_clock
-from dispatcher.market.payments.evidence import reach_of
+from dispatcher.market.payments.odometer import reach_of
 from dispatcher.market.state.positions import Phones
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger

@@ -367,16 +367,16 @@ def test_the_floor_for_engaged_time_needs_a_trip(drives: bool) -> None:
     assert bench.held() == (0 if drives else top_up)
 
 
-@pytest.mark.parametrize(("stood_s", "is_held"), [(0, False), (1800, True)])
-def test_trip_time_that_only_a_late_report_makes_is_held(stood_s: int, is_held: bool) -> None:
-    bench = accepted("nyc-tlc")
+@pytest.mark.parametrize(("silent_s", "is_held"), [(0, False), (3000, True)])
+def test_trip_time_that_only_a_late_report_makes_is_held(silent_s: int, is_held: bool) -> None:
+    bench = accepted("nyc-tlc", dropoff=NEAR)
     claimed = timestamp(bench.now)
-    bench.stay(stood_s)
-    bench.drive(FAR, 1800)
+    bench.wait(silent_s)
+    bench.drive(NEAR, 600)
     bench.progress("PICKED_UP", occurred_time=claimed)
     (event, *_) = bench.progress("COMPLETED")
     assert event.job_completed.top_up.minor_units
-    assert bench.held() == pytest.approx(1700 if is_held else 0, rel=0.1)
+    assert bool(bench.held()) == is_held
 
 
 # --- Reviews
