@@ -70,7 +70,8 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     if not (rule.HasField("preparation") or rule.stop_durations):
         return
     first, *_, last = visits_of(job, state.job_rules.usual_service_us)
-    if rule.HasField("preparation") and job.kind == DELIVERY and not job.stops[FIRST].HasField("after"):
+    is_meal = job.kind == DELIVERY and job.goods in (types_pb.GOODS_UNSPECIFIED, types_pb.GOODS_MEAL)
+    if rule.HasField("preparation") and is_meal and not job.stops[FIRST].HasField("after"):
         seconds = _estimate_s(state, PREPARATION, first.point, now_us, span(rule.preparation) / SECOND)
         latest_us = trip_of(job, state.job_rules, now_us).latest_start_us - MARGIN_US
         set_time(job.estimated_ready_time, max(min(now_us + round(seconds) * SECOND, latest_us), now_us))
