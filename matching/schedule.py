@@ -24,6 +24,8 @@ ALL_ORDERS = 6
 PICK_UP_ALL_FIRST = 3
 # If inserting a new job would give more orders than this, its stops from the second to the drop-off stay together.
 MOST_ORDERS = 100
+# New stops go among this many first stops of a route, or at its end: the work grows with the cube of the number.
+MOST_PLACES = 32
 
 
 # --- Points
@@ -169,7 +171,7 @@ def _with_job(row: tuple[int, ...], job: range, frozen: int, *, together: bool) 
 
     ``together``: only orders without other stops between the job's second stop and its last.
     """
-    places = range(frozen, len(row) + 1)
+    places = [*range(frozen, min(len(row), MOST_PLACES)), len(row)]
     groups = [job[:1], job[1:]] if together else [job[place : place + 1] for place in range(len(job))]
     for chosen in combinations_with_replacement(places, len(groups)):
         longer, done = [], 0

@@ -19,6 +19,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
 
 SET_BY_HUMANS = (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
 ACCEPTED, TAKEN = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_TAKEN
@@ -77,6 +78,8 @@ class LogChecker:
     # job id -> open offers
     offers_of: dict[str, set[str]] = field(default_factory=dict)
     most_jobs: int = 1
+    # Jobs that do not count against that limit
+    parcels: set[str] = field(default_factory=set)
     # job id -> courier who has accepted the job
     courier_of: dict[str, str] = field(default_factory=dict)
     # job id -> courier who has reserved the scheduled job
@@ -166,6 +169,8 @@ class LogChecker:
                 sharing = body.policy.matching.sharing
                 limit = sharing.jobs_per_courier if sharing.under_way else sharing.jobs_per_offer
                 self.most_jobs = max(limit, 1)
+            case events_pb.JobPlaced() if body.job.goods == types_pb.GOODS_PARCEL:
+                self.parcels.add(body.job.job_id)
             case events_pb.StandingChanged():
                 change = body.change
                 if change.after in SET_BY_HUMANS and not (change.decided_by and change.reason):
@@ -217,7 +222,7 @@ class LogChecker:
         jobs = tuple(offered.job_id for offered in offer.jobs)
         if offer.courier_id not in self.jobs_of or offer.courier_id in self.offer_of:
             yield f"courier {offer.courier_id} is not free for an offer"
-        elif len(self.jobs_of[offer.courier_id]) + len(jobs) > self.most_jobs:
+        elif len({*self.jobs_of[offer.courier_id], *jobs} - self.parcels) > self.most_jobs:
             yield f"courier {offer.courier_id} would hold more than {self.most_jobs} jobs"
         self.offer_of[offer.courier_id] = offer.offer_id
         self.open_offers[offer.offer_id] = (jobs, offer.courier_id)

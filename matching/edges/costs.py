@@ -11,6 +11,8 @@
 - courier_waiting: a bonus for the time that the courier has been without work.
 - income_gap: a bonus for couriers whose hourly earnings are below the market's. Its weight is the highest bonus.
 
+A parcel is in no hurry, so it has no pickup_time, lateness or detour.
+
 ``Weights`` says how much each term counts. All times are at the courier's own pace. The direct trip is that of the
 round's fastest courier, so a slower courier's extra time counts as detour and as deadhead; see ``slower_s``.
 """
@@ -219,12 +221,14 @@ def route_terms(
     due_before = points.due_s[:, None, :accepted]
     late_before = overdue_cost(weights, before - due_before).sum(axis=2)
     late_after = overdue_cost(weights, after - due_before).sum(axis=2)
+    is_urgent, plans = ~problem.jobs.is_parcel[jobs][:, None, :], couriers.plans
+    delays = (after - before) * ~plans.is_parcel[plans.first_stop[courier, None, None] + np.arange(accepted)]
     every_order = np.ones(schedule.end_s.shape)
     return _terms(
-        pickup_time=weights.pickup_time * schedule.arrival_s[:, :, points.pickups].sum(axis=2),
-        lateness=weights.lateness * (pickup - ready).sum(axis=2),
+        pickup_time=weights.pickup_time * (is_urgent * schedule.arrival_s[:, :, points.pickups]).sum(axis=2),
+        lateness=weights.lateness * (is_urgent * (pickup - ready)).sum(axis=2),
         overdue=overdue_cost(weights, arrival - due).sum(axis=2) + late_after - late_before,
-        detour=_detour_cost(weights, (dropoff - pickup - rides).sum(axis=2) + (after - before).sum(axis=2), slower),
+        detour=_detour_cost(weights, (is_urgent * (dropoff - pickup - rides)).sum(axis=2) + delays.sum(axis=2), slower),
         waiting_at_pickup=weights.waiting_at_pickup * (schedule.waited_s - unchanged.waited_s),
         deadhead=weights.deadhead * (schedule.driven_s - unchanged.driven_s - trips_s[:, None] + slower),
         courier_time=_route_time_cost(problem, courier, points, schedule, unchanged),

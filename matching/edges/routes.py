@@ -154,9 +154,11 @@ class RoutedEdges:
         may_reorder = plans.reorder[courier] & (length > 0) & (sharing.insertion is Insertion.REORDER)
         # Pairs with the same key have equally many stops and the same rule for inserting new ones.
         keys = 2 * (self._stops.shapes(jobs) * (int(length.max(initial=0)) + 1) + length) + may_reorder
-        for key in np.unique(keys).tolist():
-            of_key = np.flatnonzero(keys == key)
-            insertion = sharing.insertion
+        # A parcel can wait for the end of a plan, which spares trying each one at every place of each tour.
+        appends = self.problem.jobs.is_parcel[jobs[:, 0]]
+        for key, is_appended in sorted(set(zip(keys.tolist(), appends.tolist(), strict=True))):
+            of_key = np.flatnonzero((keys == key) & (appends == is_appended))
+            insertion = Insertion.APPEND if is_appended else sharing.insertion
             if insertion is Insertion.REORDER and not key % 2:
                 insertion = Insertion.INSERT
             routes = _best_routes(self.problem, self._stops, courier[of_key], jobs[of_key], insertion, self.budget)

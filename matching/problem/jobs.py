@@ -169,6 +169,7 @@ class OpenJobs:
     - ``queue_zone``: the index of the pickup's queue zone, or MISSING.
     - ``unmet_skills``: the number of skills that the job needs and no courier of the problem has. These skills have no
       bits in ``needs``. A job with any of them has no candidates.
+    - ``is_parcel``: the job is in no hurry before its promised arrival. Only the driving for it has a cost.
     - ``stops``: None if every job has only a pickup and a drop-off, and these have no times of their own.
       ``needs`` is then the load between the two; otherwise it is the largest load between any two stops.
     """
@@ -186,6 +187,7 @@ class OpenJobs:
     barred: Masks
     queue_zone: Ints
     unmet_skills: Ints
+    is_parcel: Bools
     stops: JobStops | None = None
 
     @classmethod
@@ -203,6 +205,7 @@ class OpenJobs:
             "ride_limit_s": np.full(count, np.inf),
             "barred": np.zeros(count, np.int64),
             "queue_zone": np.full(count, MISSING),
+            "is_parcel": np.zeros(count, bool),
             "unmet_skills": np.zeros(count, np.int64),
         }
         return cls(

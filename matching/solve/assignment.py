@@ -24,6 +24,7 @@ class Assignment:
     - ``bound``: a proven lower bound of the total cost.
     - ``fell_back``: whether the solver failed or ran out of time, so that the round used a simpler method.
     - ``matcher``: the name of the plug-in that made the choice; empty for the policy's solver.
+    - ``door``: as in ``Choice``.
     - ``stages_s``: the wall time of each stage. Comparisons of assignments ignore it.
     """
 
@@ -39,6 +40,7 @@ class Assignment:
     bound: int
     fell_back: bool = False
     matcher: str = ""
+    door: Ints | None = None
     stages_s: dict[str, float] = field(default_factory=dict, compare=False)
 
     @property

@@ -54,6 +54,7 @@ class Choice:
     - ``bound``: a proven lower bound of the total cost.
     - ``planned`` (jobs,): the courier who is planned to serve the job after other work, or MISSING.
     - ``cost_without_edge`` (jobs,): the cost of each job that has no edge: planned for later, or unmatched.
+    - ``door`` (jobs,): the place of each parcel in its tour; None if the solver plans no tours.
     """
 
     edge_of: Ints
@@ -61,6 +62,7 @@ class Choice:
     bound: int
     planned: Ints
     cost_without_edge: Ints
+    door: Ints | None = None
 
     @classmethod
     def without_prices(cls, edge_of: Ints, planned: Ints, unmatched: Ints, couriers: int) -> Choice:

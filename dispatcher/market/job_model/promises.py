@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dispatcher.core.times import LATEST_US, micros, rounded_us
+from dispatcher.core.times import HOUR_US, LATEST_US, micros, rounded_us
 from dispatcher.market.job_model.parameters import JobRules
 from dispatcher.market.job_model.schedule import Trip, Visit, legs_of, paced_us, visits_of
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, deadline_us, ready_us, wanted_us
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, deadline_us, ready_us, wanted_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+
+# A parcel without a deadline may arrive this much later than after a direct trip.
+PARCEL_SPARE_US = 4 * HOUR_US
 
 
 def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> Trip:
@@ -25,6 +28,8 @@ def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) 
     """
     if deadline_us(job) != NEVER:
         return deadline_us(job)
+    if job.goods == PARCEL:
+        return trip_of(job, rules, begins_us).times[LAST].begun_us + PARCEL_SPARE_US
     if (promise := rules.promise) is None:
         return None
     trip = trip_of(job, rules, begins_us)
@@ -58,7 +63,9 @@ def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] =
     latest_us = visits[FIRST].before_us
     if job.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
         latest_us = trip_of(job, rules).latest_start_us
-    return visits[FIRST].after_us if latest_us == NEVER else max(latest_us, visits[FIRST].after_us)
+    if latest_us == NEVER:
+        return visits[FIRST].after_us + (PARCEL_SPARE_US if job.goods == PARCEL else 0)
+    return max(latest_us, visits[FIRST].after_us)
 
 
 def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:

@@ -20,6 +20,7 @@ from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
+from dispatcher.market.travel.plans import urgent_jobs
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -72,7 +73,7 @@ def return_job(
 def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
     """Return whether the job is still open with the same trip, and the courier may hold it."""
     courier_id = kept.courier_id
-    job_count = len(state.couriers[courier_id].job_ids) + 1
+    job_count = urgent_jobs(state, [*state.couriers[courier_id].job_ids, job.job_id])
     return (
         job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
         and job.trip_distance_metres == kept.trip_distance_metres

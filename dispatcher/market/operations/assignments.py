@@ -26,7 +26,7 @@ from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.market.travel.plans import left_us, route_metres
+from dispatcher.market.travel.plans import left_us, route_metres, urgent_jobs
 from dispatcher.money.prices import remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -214,7 +214,7 @@ def _check_evidence(chosen: Assignment) -> None:
 def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: Assignment) -> None:
     """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
     courier_id, most = courier.courier_id, most_jobs(state)
-    if len(courier.job_ids) >= most:
+    if urgent_jobs(state, [*courier.job_ids, job.job_id]) > most:
         text = f"the courier has {plural(len(courier.job_ids), 'job')}, and the policy allows {most}"
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
     if courier_id == job.client_id:

@@ -207,12 +207,14 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
 def outcome(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str, int]]:
     """Return the number of the courier who gets an offer of each job, or 0, and that of each planned job's courier.
 
-    A job is planned if the round has chosen its courier, but the offer can wait.
+    A job is planned if the round has chosen its courier, but the offer can wait. A tour is in the order of its doors.
     """
     offered = assignment.matched & ~assignment.held
     assigned = round_.numbers[assignment.courier] * offered
     later = np.where(assignment.held, assignment.courier, assignment.planned)
     jobs = (later != MISSING).nonzero()[0].tolist()
+    if assignment.door is not None:
+        jobs.sort(key=assignment.door.item)
     return assigned.tolist(), {round_.job_ids[job]: round_.numbers.item(later.item(job)) for job in jobs}
 
 

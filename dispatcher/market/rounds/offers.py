@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import compress
+from itertools import compress, pairwise
 
 import numpy as np
 
@@ -21,6 +21,7 @@ from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.etas import fill_accepted_times
+from dispatcher.market.travel.plans import route_metres, urgent_jobs
 from dispatcher.market.travel.roads import courier_legs_us, routed_pickup
 from dispatcher.market.travel.speeds import profile_of
 from dispatcher.money.prices import surge_of
@@ -73,8 +74,17 @@ def fill_offer(
         _fill_direct_plan(offer, state, jobs[0], round_.as_of_us, starts_in_s + seconds)
     else:
         _fill_plan(offer, round_, assignment, edge, jobs)
+        fill_tour(offer, state)
     offer.round_sequence = round_sequence
     _fill_reason(offer.reason, round_, assignment, edge)
+
+
+def fill_tour(offer: offer_pb.Offer, state: MarketState) -> None:
+    """Add the distance over the new stops of an offer's plan, if its jobs are several parcels."""
+    job_ids = {job.job_id for job in offer.jobs}
+    if len(job_ids) > 1 and not urgent_jobs(state, job_ids):
+        points = [state.visit(stop).point for stop in offer.plan if stop.job_id in job_ids]
+        offer.tour_distance_metres = sum(route_metres(state, offer.courier_id, *leg) for leg in pairwise(points))
 
 
 def pickup_query(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> RouteQuery | None:

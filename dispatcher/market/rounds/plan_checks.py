@@ -20,6 +20,7 @@ from dispatcher.market.job_model.stops import NEVER, StopKey, key_of, keys_of, p
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.travel.plans import urgent_jobs
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -30,7 +31,7 @@ from matching.filters.checks import Violation
 from matching.filters.plan_check import best_orders, check_plan
 from matching.filters.registry import Capacity, Promise, Reserved, Zone
 from matching.problem import Insertion, Problem
-from matching.schedule import orders
+from matching.schedule import PICK_UP_ALL_FIRST, orders
 
 # Nobody can override these constraints, because people or goods would not fit into the vehicle.
 CAPACITY = frozenset(constraint.name for constraint in Capacity.constraints)
@@ -163,7 +164,7 @@ def state_with(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) ->
 
 
 def most_jobs(state: MarketState, offered: int = 1) -> int:
-    """Return how many jobs a courier may hold after accepting an offer of this many."""
+    """Return how many urgent jobs a courier may hold after accepting an offer of this many."""
     sharing = state.policy.matching.sharing
     return max(sharing.jobs_per_courier if sharing.under_way else min(offered, sharing.jobs_per_offer), 1)
 
@@ -179,6 +180,10 @@ def plan_with(state: MarketState, courier: courier_pb.Courier, job_id: str, move
 
 def _orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
     """Return the orders to try. New stops come between accepted ones if the policy or the courier allows it."""
+    if len(problem.new) > PICK_UP_ALL_FIRST:  # a tour has too many orders
+        pickups = problem.accepted + np.cumsum([0, *problem.new[:-1]])
+        first = np.r_[: problem.accepted, pickups]
+        return np.concatenate([first, np.setdiff1d(np.arange(len(problem.stops)), first)])[None, :]
     appends = problem.problem.sharing.insertion is Insertion.APPEND and not courier.may_reorder
     insertion = Insertion.APPEND if appends else Insertion.INSERT
     return orders(problem.accepted, problem.new, insertion, state.policy.matching.sharing.frozen_stops)
@@ -228,7 +233,7 @@ def plan_of_offer(state: MarketState, offer: offer_pb.Offer, moved: PositionDelt
 
 def why_withdrawn(state: MarketState, offer: offer_pb.Offer, plan: Plan) -> str:
     """Return why a courier can no longer accept an offer whose plan would be ``plan``, or an empty text."""
-    if len({stop.job_id for stop in plan.stops}) > most_jobs(state, len(offer.jobs)):
+    if urgent_jobs(state, {stop.job_id for stop in plan.stops}) > most_jobs(state, len(offer.jobs)):
         return "the policy no longer allows so many jobs at once"
     if plan.overload:
         return "your vehicle no longer has room for it"

@@ -12,13 +12,13 @@ import numpy as np
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.times import SECOND, span
-from dispatcher.market.job_model.stops import MOST_STOPS, StopKey
+from dispatcher.market.job_model.stops import StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skills_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.state.set_aside import NOTHING, SetAside
-from dispatcher.market.travel.plans import left_us, overdue_stop
+from dispatcher.market.travel.plans import left_us, overdue_stop, urgent_jobs
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
@@ -32,8 +32,6 @@ from matching.problem import (
     Weights,
 )
 
-# A courier with more stops ahead gets no offer, because the work of adding a job grows with the cube of their number.
-LONGEST_SHARED_PLAN = 30
 # The reach of a job that has waited long, as a multiple of the policy's max_reach.
 WIDEST_REACH = 4
 
@@ -98,9 +96,8 @@ def supply(state: MarketState, now_us: int, set_aside: SetAside = NOTHING) -> tu
     busy = set_aside.present(columns.en_route_numbers())
     limit = matching.sharing.jobs_per_courier if matching.sharing.under_way else 0
     can_share = columns.jobs[busy] < limit
-    # Fewer jobs cannot have so many stops.
-    for row in np.flatnonzero(can_share & (columns.jobs[busy] * (MOST_STOPS + 2) > LONGEST_SHARED_PLAN)).tolist():
-        can_share[row] = len(state.couriers[columns.ids[busy[row]]].plan) <= LONGEST_SHARED_PLAN
+    for row in np.flatnonzero(~can_share).tolist() if limit else ():
+        can_share[row] = urgent_jobs(state, state.couriers[columns.ids[busy[row]]].job_ids) < limit
     sharing = busy[can_share]
     later = np.zeros(0, np.int64)
     if matching.HasField("forward"):

@@ -13,7 +13,7 @@ from dispatcher.market.job_model.loads import Amounts, largest_load, load_change
 from dispatcher.market.job_model.parameters import JobRules
 from dispatcher.market.job_model.promises import limits_us, promise_us, ride_limit_us
 from dispatcher.market.job_model.schedule import Visit
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -87,6 +87,7 @@ class QueuedJob(NamedTuple):
     queue_zone: int
     skills: frozenset[str]
     stops: tuple[QueuedStop, ...] = ()
+    is_parcel: bool = False
 
 
 def job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zones: ZoneSet) -> QueuedJob:
@@ -140,6 +141,7 @@ def row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules)
         barred_vehicles=0,
         queue_zone=-1,
         skills=frozenset(job.skills) if job.skills else _NO_SKILLS,
+        is_parcel=job.goods == PARCEL,
         stops=() if is_plain else _stops(job, rules, visits),
     )
 

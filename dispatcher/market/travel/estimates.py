@@ -6,8 +6,8 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.promises import promised_us, trip_of, windows_allow_us
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, deadline_us, unreported_ready_us
+from dispatcher.market.job_model.promises import PARCEL_SPARE_US, promised_us, trip_of, windows_allow_us
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, deadline_us, unreported_ready_us
 from dispatcher.market.state.arrivals import Order
 from dispatcher.market.state.market import MarketState
 from gig.v1 import job_pb2 as job_pb
@@ -36,7 +36,10 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     trip = trip_of(job, state.job_rules)
     median_us = arrivals.median_us(order, now_us)
     early_us, late_us, promise_us = (arrivals.quantile_us(order, median_us, p) for p in (TAIL, 1 - TAIL, probability))
-    if deadline_us(job) == NEVER:  # rounds aim at this promise, so it must be possible
+    if job.goods == PARCEL:  # its door can have any place in a tour
+        late_us = promise_us = max(promised_us(job, state.job_rules) or 0, order.direct_us)
+        early_us, median_us = order.direct_us, order.direct_us + min(late_us - order.direct_us, PARCEL_SPARE_US) // 3
+    elif deadline_us(job) == NEVER:  # rounds aim at this promise, so it must be possible
         promise_us = max(promise_us, order.direct_us, windows_allow_us(job, state.job_rules, trip))
         # No shared trip ends after a promise that rounds keep, so the learned one would shrink until none is shared.
         if matching.promise.keep and (matching.sharing.under_way or matching.sharing.jobs_per_offer > 1):
@@ -91,8 +94,8 @@ def _promised_median_us(state: MarketState, job: job_pb.Job) -> int:
 
 
 def await_arrival(state: MarketState, job: job_pb.Job) -> None:
-    """Count a job that joins the queue with an estimate, unless it is counted already."""
-    if job.HasField("arrival") and job.job_id not in state.arrivals.open:
+    """Count an urgent job that joins the queue with an estimate, unless it is counted already."""
+    if job.HasField("arrival") and job.goods != PARCEL and job.job_id not in state.arrivals.open:
         state.arrivals.begin(job.job_id, _order(state, job, state.time_us), _promised_median_us(state, job))
 
 

@@ -14,7 +14,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core.times import SECOND, rounded_us, set_time, timestamp
 from dispatcher.market.job_model.promises import promise_us
 from dispatcher.market.job_model.schedule import Visit, driving_us, ordered_until_us, schedule
-from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, PICKUP, StopKey, key_of
+from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, PARCEL, PICKUP, StopKey, key_of
 from dispatcher.market.state.jobs import MOST_SPARE_S, awaited_stops
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
@@ -48,6 +48,9 @@ def served_us(
     ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
     visits = [expected_visit(state, visit, now_us) for visit in stops]
+    for index in range(1, len(stops)):  # a tour stays once at its shop
+        if stops[index].point == stops[index - 1].point and state.jobs[stops[index].key.job_id].goods == PARCEL:
+            visits[index] = visits[index]._replace(setup_us=0)
     legs = [rounded_us(state.delays.expected_leg_s(leg_us / SECOND) * SECOND) if leg_us else 0 for leg_us in legs_us]
     if stops and (arrived_us := plans.arrived_us(state, stops[0].key) or there_us):
         # The time since the arrival counts towards the stop's service.

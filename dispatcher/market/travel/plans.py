@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from math import isfinite
 
 import numpy as np
@@ -12,7 +12,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import Amounts, load_changes
 from dispatcher.market.job_model.promises import limits_us, ride_limit_us
 from dispatcher.market.job_model.schedule import driving_us, in_one_visit, schedule
-from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, StopKey, stop_of
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, StopKey, stop_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.units import Floats, Point
@@ -21,10 +21,10 @@ from gig.v1 import job_pb2 as job_pb
 
 # Columns of the rows of a plan: position in degrees; times in microseconds; indices of the job's pickup and of its
 # previous stop in the plan, or -1; time of the pickup; 1 for a pickup; change of the load; seconds that
-# the stop takes, or NaN where the travel model decides.
-WIDTH = 14
+# the stop takes, or NaN where the travel model decides; 1 for a parcel.
+WIDTH = 15
 LATITUDE, LONGITUDE, EARLIEST, LATEST, DUE, RIDE_LIMIT = range(6)
-PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE = range(6, WIDTH)
+PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE, IS_PARCEL = range(6, WIDTH)
 
 
 def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> bool:
@@ -32,6 +32,11 @@ def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> 
     job = state.jobs.get(stop.job_id)
     is_held = job is not None and job.courier_id == courier_id and job.state in lifecycle.HELD
     return is_held and stop_of(state.jobs[stop.job_id], stop.stop_id).state == job_pb.STOP_STATE_OPEN
+
+
+def urgent_jobs(state: MarketState, job_ids: Iterable[str]) -> int:
+    """Return how many of the jobs count against the policy's limits. Only the vehicle limits parcels."""
+    return sum(state.jobs[job_id].goods != PARCEL for job_id in job_ids)
 
 
 def arrived_us(state: MarketState, stop: StopKey | job_pb.PlanStop) -> int:
@@ -131,6 +136,7 @@ def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
             visit.rank == FIRST,
             *loads[job_id][visit.rank],
             visit.service_s,
+            job.goods == PARCEL,
         )
         previous_places[job_id] = place
     return rows

@@ -9,7 +9,7 @@ from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.job_model.promises import trip_of
 from dispatcher.market.job_model.schedule import Visit, ordered_until_us, visits_of
-from dispatcher.market.job_model.stops import FIRST, LAST, is_estimated, ready_us
+from dispatcher.market.job_model.stops import FIRST, LAST, PARCEL, is_estimated, ready_us
 from dispatcher.market.state.market import MarketState
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
@@ -76,7 +76,7 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         latest_us = trip_of(job, state.job_rules, now_us).latest_start_us - MARGIN_US
         set_time(job.estimated_ready_time, max(min(now_us + round(seconds) * SECOND, latest_us), now_us))
     if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times
-        for visit in first, last:
+        for visit in [last] if job.goods == PARCEL else [first, last]:  # a tour stays once at its shop
             job.stops[visit.rank].ClearField("usual_duration")
             seconds = _estimate_s(state, _BY_STOP[job.kind, visit.rank], visit.point, max(ready_us(job), now_us), 0)
             if visit.service_us is None and seconds >= STEP_S:

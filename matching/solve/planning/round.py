@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
 
 import numpy as np
 
 from geo.units import Bools, Ints
+from matching.deterministic_time import DeterministicTime
 from matching.edges.costs import unmatched_cost
 from matching.edges.graph import Candidates
 from matching.edges.routes import RoutedEdges
 from matching.problem import MISSING, Problem
+from matching.problem.jobs import FEWEST_STOPS
 from matching.solve.candidates import NearestPairs, candidates_of, routed_pairs
 from matching.solve.choice import Choice
 from matching.solve.planning.routes import END, RouteCosts
 from matching.solve.planning.search import Plan, RouteSearch, here_or_later, without
+from matching.solve.planning.tours import Tour, TourPlanner, parcels_by_shop
 
 # The share of the remaining budget for the search. The rest is for the offers.
 SEARCH_SHARE = 0.8
@@ -29,16 +34,43 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
     routed, unmatched = routed_pairs(problem, nearest), unmatched_cost(problem)
     eligible = candidates = candidates_of(nearest.search, routed)
     planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
+    shops, budget, door = parcels_by_shop(problem), nearest.search.round_budget, np.zeros(unmatched.size, np.int64)
     if len(candidates):
-        costs = RouteCosts(problem, nearest.search.round_budget.part(SEARCH_SHARE))
-        search = RouteSearch(costs, candidates.job, candidates.courier, unmatched)
+        costs = RouteCosts(problem, budget.part(SEARCH_SHARE / (2 if shops else 1)))
+        is_searched = ~np.isin(candidates.job, np.concatenate([[], *shops]))
+        search = RouteSearch(costs, candidates.job[is_searched], candidates.courier[is_searched], unmatched)
         plan = search.run(planned if problem.planned is None else problem.planned)
         planned, is_offered = plan.courier, _add_offers(costs, plan, routed.edges)
+        for courier, jobs, is_due in _tours(costs, plan, eligible, shops, budget.part(SEARCH_SHARE)) if shops else ():
+            if is_due and courier not in planned[is_offered] and not problem.couriers.free_later[courier]:
+                is_offered[_add_tour(routed.edges, courier, jobs)] = True
+            planned[jobs], door[jobs] = courier, np.arange(jobs.size)
     if is_offered.any():
         candidates = candidates_of(nearest.search, routed)
     edge_of, later = _edges(candidates, np.where(is_offered, planned, MISSING)), np.where(is_offered, MISSING, planned)
     choice = Choice.without_prices(edge_of, later, unmatched, len(problem.couriers))
-    return eligible, candidates, choice
+    return eligible, candidates, replace(choice, door=door)
+
+
+def _tours(
+    costs: RouteCosts, plan: Plan, eligible: Candidates, shops: list[Ints], budget: DeterministicTime
+) -> Iterator[Tour]:
+    """Return the tours that follow the routes of a plan."""
+    everyone, length = np.arange(plan.cost.size), (plan.routes != END).sum(axis=0)
+    last, free_s = costs.previous(plan.routes, everyone)[length, everyone], costs.times(plan.routes, everyone)[0][-1]
+    ends = costs.nodes.to_latitude[last], costs.nodes.to_longitude[last]
+    return TourPlanner(costs.problem, eligible, free_s, *ends, length > 0).tours(shops, budget)
+
+
+def _add_tour(edges: RoutedEdges, courier: int, jobs: Ints) -> Ints:
+    """Add the edge of a tour after the accepted stops, and return its jobs: as many first ones as the filters allow."""
+    accepted = edges.problem.couriers.plans.lengths[courier]
+    while jobs.size > 1:
+        pickups = accepted + FEWEST_STOPS * np.searchsorted(np.sort(jobs), jobs)
+        if edges.add_in_order(np.sort(jobs)[None, :], np.array([courier]), np.r_[:accepted, pickups, pickups + 1])[0]:
+            break
+        jobs = jobs[: 3 * jobs.size // 4]
+    return jobs
 
 
 def _edges(candidates: Candidates, offered_to: Ints) -> Ints:

@@ -20,7 +20,7 @@ from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.costs import overdue_cost, return_s, time_price
 from matching.problem import MISSING, TOLERANCE_S, Columnar, Insertion, Problem
 from matching.problem.jobs import stay_s
-from matching.schedule import finite
+from matching.schedule import MOST_PLACES, finite
 
 # Pads a route. As an index, it selects the last node, which costs nothing.
 END = -1
@@ -69,7 +69,7 @@ def _job_nodes(problem: Problem) -> Nodes:
     # The last stop is late if any stop before it is.
     due_s, latest_s = ((times_s + ride.ride_s - rides_s).min(axis=0) for times_s in (due_s, latest_s))
     yields = jobs.age_s < 0
-    share = np.where(yields, YIELDING_SHARE, 1.0)
+    share = np.where(yields, YIELDING_SHARE, 1.0) * ~jobs.is_parcel
     load = np.column_stack([jobs.needs.loads(), np.ones(count, np.int64)])
     pickups = Nodes(
         latitude=jobs.latitude,
@@ -116,8 +116,8 @@ def _accepted_nodes(problem: Problem) -> Nodes:
         earliest_s=plans.earliest_s,
         latest_s=plans.latest_s,
         due_s=plans.due_s,
-        weight=np.full(len(plans), problem.weights.detour),
-        load=np.column_stack([plans.load, plans.is_pickup.astype(np.int64) - ends_job]),
+        weight=problem.weights.detour * ~plans.is_parcel,
+        load=np.column_stack([plans.load, (plans.is_pickup.astype(np.int64) - ends_job) * ~plans.is_parcel]),
     )
 
 
@@ -135,7 +135,7 @@ def _insertions(length: int) -> tuple[Ints, Ints]:
     0 and 1 are the new nodes, and 2, 3, … the others. The ways for fewer other nodes come first.
     """
     others = range(2, length + 2)
-    places = [(first, second) for second in range(length + 1) for first in range(second + 1)]
+    places = [(first, second) for second in range(min(length, MOST_PLACES) + 1) for first in range(second + 1)]
     ways = [[*others[:first], 0, *others[first:second], 1, *others[second:]] for first, second in places]
     return np.ascontiguousarray(np.array(ways).T), np.array(places)[:, 0]
 
@@ -211,8 +211,8 @@ class RouteCosts:
         capacity = np.column_stack([couriers.capabilities.loads(), np.full(len(couriers), most_jobs)])
         jobs_aboard = -self.nodes.load[self.accepted, -1].sum(axis=0)
         room = capacity - np.column_stack([plans.aboard, jobs_aboard])
-        # The limit of jobs also limits the other loads.
-        may_bind = most_jobs * self.nodes.load.max(axis=0) > room.min(axis=0)
+        # The limit of jobs also limits the other loads, but accepted parcels do not count as jobs.
+        may_bind = (most_jobs * self.nodes.load.max(axis=0) > room.min(axis=0)) | plans.is_parcel.any()
         may_bind[-1] = True
         return [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
 
@@ -321,7 +321,8 @@ class RouteCosts:
 
     def _with_jobs(self, routes: Ints, length: Ints, courier: Ints, job: Ints) -> tuple[Ints, Floats]:
         ways, pickup_place = _insertions(len(routes))
-        count = (length + 1) * (length + 2) // 2
+        places = np.minimum(length, MOST_PLACES)
+        count = (places + 1) * (places + 2) // 2
         pair = np.repeat(np.arange(job.size), count)
         way = np.arange(pair.size) - (np.cumsum(count) - count)[pair]
         is_allowed = pickup_place[way] >= self.frozen[courier][pair]
