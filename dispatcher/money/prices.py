@@ -244,6 +244,12 @@ def set_prices(job: job_pb.Job, fare: types_pb.Price, pay: types_pb.Price, surge
     job.surge.base_pay_minor_units = pay.total.minor_units - surge_of(pay)
 
 
+def count_follow_up(added: job_pb.FollowUp, job: job_pb.Job, fare: types_pb.Price, pay: types_pb.Price) -> None:
+    """Add to the amounts of follow-ups by how much a new ``fare`` and ``pay`` differ from those of a job."""
+    added.fare_minor_units += fare.total.minor_units - job.fare.total.minor_units
+    added.pay_minor_units += pay.total.minor_units - job.pay.total.minor_units
+
+
 def add_detour(priced: types_pb.Price, rates: Rates, metres: int, seconds: int) -> None:
     """Add a line for what a moved pickup adds to the courier's route. A shorter route only takes such lines back."""
     sign, currency = -1 if metres < 0 else 1, rates.currency

@@ -32,7 +32,9 @@ _FOLLOW_UPS = {
     (_AGAIN, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the courier makes a second attempt."),
     (_AGAIN, job_pb.ACTOR_COURIER): N_("{courier} chose to make a second attempt."),
     (_AGAIN, job_pb.ACTOR_OPERATOR): N_("An operator arranged a second attempt."),
-    (_RETURN, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the goods return to the pickup."),
+    (_AGAIN, job_pb.ACTOR_CLIENT): N_("The client asked for a second attempt."),
+    (_RETURN, job_pb.ACTOR_CLIENT): N_("The client asked for the return of the goods."),
+    (_RETURN, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the goods return."),
     (_RETURN, job_pb.ACTOR_COURIER): N_("{courier} chose to return the goods."),
     (_RETURN, job_pb.ACTOR_OPERATOR): N_("An operator arranged the return of the goods."),
 }

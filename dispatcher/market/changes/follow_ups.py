@@ -6,6 +6,7 @@ The failed stop stays as it is. The new stops are priced like any change, and ne
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import InvalidField, WrongState
@@ -17,12 +18,12 @@ from dispatcher.market.changes.jobs import (
     cheaper,
     check_edit,
     check_vehicle,
+    courier_position,
     edit_job,
     metres_between,
     plan_after,
 )
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import fare_due
 from dispatcher.market.job_model.loads import last_handover, load_changes
 from dispatcher.market.job_model.stops import (
     FIRST,
@@ -50,7 +51,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.market.travel.disclosure import seen_by_client
-from dispatcher.money.prices import add_waiting, set_prices
+from dispatcher.money.prices import add_waiting, count_follow_up, set_prices
 from dispatcher.policy.defaults import second_attempt_pause_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -85,8 +86,8 @@ def draft_follow_up(
 
     There are none if all goods are delivered, or if the market cannot serve the longer trip.
     """
-    others = _missed(route_of(job))
-    if not (others or report.nobody_there):
+    others, has_failed = _missed(route_of(job)), report.step == courier_pb.PROGRESS_STEP_FAILED
+    if not (others or has_failed):
         return False
     before = copied(job)
     last, route = before.stops[LAST], route_of(before)
@@ -101,15 +102,17 @@ def draft_follow_up(
     door = SeenAt(*point_of(last.place.position), drafts.now_us)
     try:
         changed = _priced(state, before, route, again or [_return_stop(job)], pause_us, door, drafts.now_us)
+        if is_returning(changed) and changed.stops[LAST].place != job.stops[FIRST].place:
+            usual = _priced(state, before, route, [_return_to(job.stops[FIRST])], 0, door, drafts.now_us)
+            _limit_prices(changed, usual, job.follow_up.return_moved_by)
     except InvalidField:
         return False
     ended, following = route_of(changed)[len(route) - 1 :][:2]
     set_time(ended.arrive_time, micros(job.stops[LAST].arrive_time) or at_us)
-    end_stop(changed, ended, timestamp(at_us), failed=report.nobody_there)
+    end_stop(changed, ended, timestamp(at_us), failed=has_failed)
     ended.nobody_there, ended.reason = report.nobody_there, report.reason
     if again:
         set_time(following.after, at_us + pause_us)
-    changed.follow_up.paid_cash_minor_units += 0 if report.nobody_there else fare_due(job)
     changed.ClearField("promise_time")
     changed.ClearField("arrival")
     drafts.add(stop_reported=report)
@@ -135,10 +138,12 @@ def _attempts_by_policy(state: MarketState, job: job_pb.Job, missed: list[job_pb
 
 
 def _return_stop(job: job_pb.Job) -> job_pb.JobStop:
-    first = job.stops[FIRST]
-    return job_pb.JobStop(
-        purpose=RETURN, place=first.place, details=first.details if first.HasField("details") else None
-    )
+    """Return a new return: to the address of the last one that an attempt has replaced, or else to the pickup."""
+    return _return_to(next((stop for stop in reversed(job.stops) if stop.purpose == RETURN), job.stops[FIRST]))
+
+
+def _return_to(stop: job_pb.JobStop) -> job_pb.JobStop:
+    return job_pb.JobStop(purpose=RETURN, place=stop.place, details=stop.details if stop.HasField("details") else None)
 
 
 # --- By the courier or an operator
@@ -165,41 +170,47 @@ def choose_follow_up(
     if behind[LAST].state == job_pb.STOP_STATE_OPEN and behind[LAST].purpose == SECOND_ATTEMPT:
         text = "the courier is at a second attempt: report it as COMPLETED or FAILED first"
         raise WrongState("STOP_OPEN", text, job_id=job.job_id)
-    if by == lifecycle.COURIER and not is_return and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
-        # Each further attempt and return would raise fare and pay.
-        raise WrongState("TRIED_AGAIN", "ask an operator for a further attempt at this stop", job_id=job.job_id)
-    new = _only_return(job, ahead) if is_return else _attempt_first(job, stop_of(present, stop.stop_id), ahead)
-    shown = None if at_us < now_us - LATE_CHOICE_US else seen_by_client(state, job, context.live.seen(job.courier_id))
+    shown = _shown(state, job, at_us, context)
     with about_field("progress.place" if by == lifecycle.COURIER else "completion.place"):
-        dearest = _priced(state, present, behind, new, paused_us, shown, now_us) if is_return else job
-        if choice.HasField("place"):
-            new[FIRST] = merged(state, new[FIRST], job_pb.Stop(place=choice.place), replace=False)
-            if (
-                by == lifecycle.COURIER
-                and not is_return
-                and metres_between(state, stop_of(job, new[FIRST].first_attempt_id or stop.stop_id), new[FIRST])
-                > COURIER_CORRECTS_M
-            ):
-                text = f"is more than {COURIER_CORRECTS_M} m from the ordered place: ask an operator to correct it"
-                raise InvalidField("place", text, "TOO_FAR")
-        if (
-            new[1:] and not is_return and stop == dropoff_of(job)
-        ):  # it stays last: the outcome and a cash fare rest on it
-            if not choice.HasField("place"):
-                raise WrongState(
-                    "STOP_ORDER", "the drop-off comes last: report the other stops first", job_id=job.job_id
-                )
-            new.append(new.pop(FIRST))
+        if is_return:
+            new = [_at_chosen_place(state, _only_return(job, ahead), choice)]
+            usual = ahead[LAST] if is_returning(job) else _return_to(job.stops[FIRST])
+            dearest = _priced(state, present, behind, [usual], paused_us, shown, now_us)
+        else:
+            new, dearest = _with_attempt(state, present, stop_of(present, stop.stop_id), ahead, choice, by), job
         check_edit(state, job, [*behind, *new], now_us, by_operator=True)
         changed = _priced(state, present, behind, new, paused_us, shown, now_us)
         check_vehicle(state, changed, "place")
-    pay = cheaper(changed.pay, dearest.pay) if by == lifecycle.COURIER else copied(changed.pay)
-    set_prices(changed, cheaper(changed.fare, dearest.fare), pay, job.surge)
-    if (
-        _draft(state, job, changed, route_of(changed)[fixed], by, shown, context).overload
-        and new[FIRST].loaded.ByteSize()
-    ):
+    _limit_prices(changed, dearest, by)
+    if is_return and choice.HasField("place"):
+        changed.follow_up.return_moved_by = by
+    plan = _draft(state, job, changed, route_of(changed)[fixed], by, shown, context)
+    if plan.overload and new[FIRST].loaded.ByteSize():
         raise WrongState("NO_ROOM", "the vehicle has no room for the load of this stop", job_id=job.job_id)
+
+
+def without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> job_pb.Job | None:
+    """Return the job priced as a trip that ends where its courier is, if only follow-ups lie ahead. Otherwise None."""
+    route, fixed = route_of(job), stops_passed(job)
+    if _are_follow_ups(route[fixed:]) and not route[LAST].HasField("arrive_time"):
+        present, paused_us = _with_pause_as_priced(job, fixed, at_us)
+        shown = _shown(state, job, at_us, context)
+        end = job_pb.JobStop(purpose=RETURN, is_chosen=True)  # a chosen stop has no fee
+        end.place.position.latitude, end.place.position.longitude = courier_position(state, job, shown)
+        with suppress(InvalidField):  # a job can end even where no route leads
+            shorter = _priced(state, present, route[:fixed], [end], paused_us, shown, context.now_us)
+            _limit_prices(shorter, job, lifecycle.COURIER)
+            return shorter
+    return None
+
+
+def _shown(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> SeenAt | None:
+    """Return the position from which a choice at ``at_us`` is priced, or None for the last stop."""
+    return (
+        None
+        if at_us < context.now_us - LATE_CHOICE_US
+        else seen_by_client(state, job, context.live.seen(job.courier_id))
+    )
 
 
 def _with_pause_as_priced(job: job_pb.Job, index: int, at_us: int) -> tuple[job_pb.Job, int]:
@@ -216,8 +227,18 @@ def _with_pause_as_priced(job: job_pb.Job, index: int, at_us: int) -> tuple[job_
     return present, min(at_us - began_us, pause_us)
 
 
-def _attempt_first(job: job_pb.Job, stop: job_pb.JobStop, ahead: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
-    """Return the stops ``ahead`` after an attempt at a ``stop``. The policy adds the return again if goods are left."""
+def _with_attempt(
+    state: MarketState,
+    job: job_pb.Job,
+    stop: job_pb.JobStop,
+    ahead: list[job_pb.JobStop],
+    choice: courier_pb.Progress,
+    by: job_pb.Actor,
+) -> list[job_pb.JobStop]:
+    """Return the stops ``ahead`` with an attempt at a ``stop``. The policy adds the return again if goods are left."""
+    if by == lifecycle.COURIER and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
+        # Each further attempt and return would raise fare and pay.
+        raise WrongState("TRIED_AGAIN", "ask an operator for a further attempt at this stop", job_id=job.job_id)
     if stop.state == job_pb.STOP_STATE_FAILED:
         attempt = second_attempt(stop)
         attempt.is_chosen = True
@@ -227,15 +248,36 @@ def _attempt_first(job: job_pb.Job, stop: job_pb.JobStop, ahead: list[job_pb.Job
     else:
         text = f"{stop_text(stop)} needs no other attempt: name a stop that has failed"
         raise WrongState("NOT_FAILED", text, job_id=job.job_id)
-    return [attempt, *(one for one in ahead if one.purpose != RETURN and one != stop)]
+    attempt, first = _at_chosen_place(state, attempt, choice), stop_of(job, attempt.first_attempt_id or stop.stop_id)
+    if (
+        by == lifecycle.COURIER
+        and choice.HasField("place")
+        and metres_between(state, first, attempt) > COURIER_CORRECTS_M
+    ):
+        text = f"is more than {COURIER_CORRECTS_M} m from the ordered place: ask an operator to correct it"
+        raise InvalidField("place", text, "TOO_FAR")
+    others = [one for one in ahead if one.purpose != RETURN and one != stop]
+    if stop != dropoff_of(job):
+        return [attempt, *others]
+    if others and not choice.HasField("place"):
+        raise WrongState("STOP_ORDER", "the drop-off comes last: report the other stops first", job_id=job.job_id)
+    return [*others, attempt]  # the outcome and a cash fare rest on the last stop
 
 
-def _only_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
+def _at_chosen_place(state: MarketState, stop: job_pb.JobStop, choice: courier_pb.Progress) -> job_pb.JobStop:
+    return merged(state, stop, job_pb.Stop(place=choice.place), replace=False) if choice.HasField("place") else stop
+
+
+def _are_follow_ups(stops: list[job_pb.JobStop]) -> bool:
+    return all(stop.purpose in (SECOND_ATTEMPT, RETURN) for stop in stops)
+
+
+def _only_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> job_pb.JobStop:
     """Return the stop that replaces the second attempts ``ahead``, or the return that the job has."""
-    if any(stop.purpose not in (SECOND_ATTEMPT, RETURN) for stop in ahead):
+    if not _are_follow_ups(ahead):
         text = "goods return after the last ordered stop: serve it first, or report that nobody is there"
         raise WrongState("NOT_FAILED", text, job_id=job.job_id)
-    return [ahead[LAST] if is_returning(job) else _return_stop(job)]
+    return ahead[LAST] if is_returning(job) else _return_stop(job)
 
 
 # --- The job with its new stops
@@ -262,6 +304,12 @@ def _priced(
     return changed
 
 
+def _limit_prices(changed: job_pb.Job, dearest: job_pb.Job, by: job_pb.Actor) -> None:
+    """Limit the fare of a job to that of ``dearest``, in place. If the courier has chosen, limit the pay too."""
+    pay = cheaper(changed.pay, dearest.pay) if by == lifecycle.COURIER else copied(changed.pay)
+    set_prices(changed, cheaper(changed.fare, dearest.fare), pay, dearest.surge)
+
+
 def _draft(
     state: MarketState,
     job: job_pb.Job,
@@ -272,9 +320,7 @@ def _draft(
     drafts: Drafts,
 ) -> Plan:
     """Draft the ``changed`` job, which goes on with the stop ``following``. Return the plan of its courier."""
-    added = changed.follow_up
-    added.fare_minor_units += changed.fare.total.minor_units - job.fare.total.minor_units
-    added.pay_minor_units += changed.pay.total.minor_units - job.pay.total.minor_units
+    count_follow_up(changed.follow_up, job, changed.fare, changed.pay)
     drop_change(changed, sentence(NOBODY_THERE))
     plan = plan_after(state, changed, seen, drafts.now_us)
     assert plan is not None, "the job has a courier"

@@ -46,21 +46,15 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
 
 def fare_due(job: job_pb.Job, fare: int | None = None) -> int:
     """Return what the last stop takes of a cash fare and the expenses. ``fare``: None for the job's present fare."""
-    if not job.pays_cash or is_returning(job):
-        return 0
-    if (
-        job.stops[LAST].first_attempt_id
-        and job.stops[LAST] != dropoff_of(job)
-        and not job.follow_up.paid_cash_minor_units
-    ):
+    if not job.pays_cash or is_returning(job) or job.stops[LAST] != dropoff_of(job):
         return 0  # the person at another door does not owe the fare
     fare = job.fare.total.minor_units if fare is None else fare
     expenses = sum(expense.minor_units for expense in job.expenses if not expense.after_end)
-    return saturated(max(fare + expenses - job.follow_up.paid_cash_minor_units, 0))
+    return saturated(fare + expenses)
 
 
 def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
-    """Return what the courier takes at each stop. A cash fare is due at the last one, with the expenses so far.
+    """Return what the courier takes at each stop. A cash fare is due at the drop-off, with the expenses so far.
 
     A failed stop and the return of the goods take no cash.
     """

@@ -195,7 +195,7 @@ def end_stop(job: job_pb.Job, stop: job_pb.JobStop, at: Timestamp, *, failed: bo
 
 def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
     """End the stops before the last one whose reports the app has skipped, in place. Return whether there are any."""
-    skipped = [stop for stop in job.stops[:LAST] if stop.state == job_pb.STOP_STATE_OPEN]
+    skipped = open_stops(job)[:LAST]
     for stop in skipped:
         end_stop(job, stop, at)
     return bool(skipped)

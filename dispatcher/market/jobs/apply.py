@@ -35,7 +35,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import etas, plans, stop_times
 from dispatcher.market.travel.estimates import follow_ready_time, reported_delay_us
 from dispatcher.money import ledger
-from dispatcher.money.prices import add_waiting, append_line, remove_detour
+from dispatcher.money.prices import add_waiting, append_line, count_follow_up, remove_detour, set_prices
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -123,6 +123,9 @@ def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None
 def job_failed(state: MarketState, event: Event) -> None:
     body = event.job_failed
     job, back = state.jobs[body.job_id], state.visits[body.job_id][LAST].point if body.returned else None
+    if body.HasField("pay"):
+        count_follow_up(job.follow_up, job, body.fare, body.pay)
+        set_prices(job, body.fare, body.pay, job.surge)
     if body.returned:
         reach_last_stop(job, occurred_time(body, event.time))
     if body.returned or body.nobody_there:

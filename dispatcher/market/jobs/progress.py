@@ -8,7 +8,13 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
-from dispatcher.market.changes.follow_ups import NOBODY_THERE, choose_follow_up, draft_follow_up, may_follow_up
+from dispatcher.market.changes.follow_ups import (
+    NOBODY_THERE,
+    choose_follow_up,
+    draft_follow_up,
+    may_follow_up,
+    without_follow_ups,
+)
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import FOLLOW_UP_STEPS, PROGRESS_STEPS, Step, next_state, release
@@ -38,7 +44,7 @@ from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
 from dispatcher.market.payments.evidence import reach_of, trail_of
 from dispatcher.market.shared.job_checks import check_open, held_job
-from dispatcher.market.shared.plausibility import facts, flag_progress
+from dispatcher.market.shared.plausibility import facts, facts_of_choice, flag_progress
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -51,6 +57,7 @@ from geo.positions.presence import Sightings, first_possible_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.types_pb2 import Reason
@@ -64,7 +71,7 @@ _SAME_STEPS = {(FIRST, COMPLETED): PICKED_UP, (LAST, ARRIVED): ARRIVED_AT_LAST}
 
 
 class Report(NamedTuple):
-    """A reported step with the stop that it is about. FAILED at the first or the last stop is about the whole job."""
+    """A reported step with the stop that it is about. FAILED at the pickup or the drop-off is about the whole job."""
 
     step: courier_pb.ProgressStep
     stop: job_pb.JobStop
@@ -107,17 +114,25 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     when = occurrence_of_step(state, job, report, context)
     at_us = now_us if when is None else micros(when.time)
-    implausible = facts(state, job, report.step, report.visit, seen, at_us)
     if report.step in FOLLOW_UP_STEPS:
+        implausible = facts_of_choice(job, progress)
         choose_follow_up(state, job, report.stop, progress, lifecycle.COURIER, at_us, context)
     else:
+        implausible = facts(state, job, report.step, report.visit, seen, at_us)
         draft_step(state, job, report, at_us, context)
         _check_proofs(state, job, report)
     ends_shift = draft_consequences(state, seen, at_us, now_us, context)
     if not ends_shift and job.courier_id in state.silent:
         context.add(contact_regained=events_pb.ContactRegained(courier_id=job.courier_id))
     if implausible:
-        flag_progress(state, request, implausible, now_us, context)
+        flag = transparency_pb.ProgressFlag(
+            courier_id=job.courier_id,
+            job_id=job.job_id,
+            step=report.step,
+            stop=0 if report.visit.rank in (FIRST, LAST) else report.stop.stop_id,
+            facts=implausible,
+        )
+        flag_progress(state, flag, now_us, context)
     if when is not None:
         for event in context.events:
             if (body := event.WhichOneof("body")) in STEPS:
@@ -144,7 +159,7 @@ def draft_step(
     job: job_pb.Job,
     report: Report,
     at_us: int,
-    drafts: Drafts,
+    drafts: Context,
     *,
     is_timed: bool = True,
 ) -> None:
@@ -157,14 +172,18 @@ def draft_step(
     if report.visit.rank not in (FIRST, LAST):
         _report_stop(state, job, report, waited_until_us, drafts)
         return
-    if (progress.nobody_there or report.step == COMPLETED) and may_follow_up(state, job):
+    # A report that names the attempt at another door than the drop-off fails only that stop.
+    is_refused = (
+        report.step == FAILED and progress.stop and open_stops(job) == [report.stop] and report.stop != dropoff_of(job)
+    )
+    if (progress.nobody_there or is_refused or report.step == COMPLETED) and may_follow_up(state, job):
         reported = _event_of(job, report)
         _fill_waiting(reported, state, job, report, waited_until_us)
         if draft_follow_up(state, job, reported, at_us, drafts):
             return
     step = PROGRESS_STEPS.get(report.step)
     if step is None:
-        _give_up(state, job, report, waited_until_us, drafts)
+        _give_up(state, job, report, at_us, waited_until_us, drafts)
         return
     next_state(job, step)
     if step is Step.ARRIVE:
@@ -291,18 +310,25 @@ def job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Price
     )
 
 
-def _give_up(state: MarketState, job: job_pb.Job, report: Report, waited_until_us: int, drafts: Drafts) -> None:
+def _give_up(
+    state: MarketState, job: job_pb.Job, report: Report, at_us: int, waited_until_us: int, drafts: Context
+) -> None:
     """Draft the event for a courier who gives up a job.
 
     Before the pickup, the job queues again. After the pickup, it fails, and waiting at its last stop counts.
     """
     reason = report.progress.reason
     if job.state == lifecycle.PICKED_UP:
-        why = Reason(code=types_pb.REASON_CODE_NOT_COMPLETED)
+        shorter = None if report.progress.nobody_there else without_follow_ups(state, job, at_us, drafts)
         failed = events_pb.JobFailed(
-            reason=reason, fault=job_pb.FAULT_NOBODY, why=why, nobody_there=report.progress.nobody_there
+            reason=reason,
+            fault=job_pb.FAULT_NOBODY,
+            why=Reason(code=types_pb.REASON_CODE_NOT_COMPLETED),
+            nobody_there=report.progress.nobody_there,
+            fare=shorter.fare if shorter else None,
+            pay=shorter.pay if shorter else None,
         )
-        draft_failure(state, _with_last_wait(failed, state, job, report, waited_until_us), failed, drafts)
+        draft_failure(state, shorter or _with_last_wait(failed, state, job, report, waited_until_us), failed, drafts)
     else:
         why = Reason(code=types_pb.REASON_CODE_GAVE_UP)
         drafts.add(job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, why))

@@ -11,7 +11,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import requeued
-from dispatcher.market.job_model.stops import FIRST, PICKUP_ID, key_of, point_of
+from dispatcher.market.job_model.stops import DROPOFF_ID, FIRST, PICKUP_ID, key_of, point_of
 from dispatcher.market.jobs.progress import occurrence_of_step, read_report
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import most_jobs, plan_with
@@ -168,4 +168,8 @@ def _ask_for_review(
     """Flag the report, once for each kind of step."""
     if request.progress.step not in kept.flagged_steps:
         fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB, accepted_pay=kept.pay.total)
-        flag_progress(state, request, [fact], now_us, drafts)
+        stop_id = 0 if request.progress.stop in (PICKUP_ID, DROPOFF_ID) else request.progress.stop
+        flag = pb.ProgressFlag(
+            courier_id=kept.courier_id, job_id=kept.job_id, step=request.progress.step, stop=stop_id, facts=[fact]
+        )
+        flag_progress(state, flag, now_us, drafts)

@@ -22,7 +22,15 @@ from dispatcher.market.changes.jobs import (
 )
 from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import PICKUP, latest_attempt, route_of, stop_of, stop_text, stops_passed
+from dispatcher.market.job_model.stops import (
+    PICKUP,
+    dropoff_of,
+    latest_attempt,
+    route_of,
+    stop_of,
+    stop_text,
+    stops_passed,
+)
 from dispatcher.market.operations.decide import about_job, record_for_asked
 from dispatcher.market.rounds.plan_checks import Plan
 from dispatcher.market.shared.interventions import BY_OPERATOR, record, required
@@ -50,13 +58,17 @@ def change_stop(state: MarketState, request: InterveneRequest, context: Context)
     change: StopChange = required(request, "change")
     job = state.job(context.item_id)
     seen = context.live.seen(job.courier_id)
-    stop = latest_attempt(job, stop_of(job, change.stop_id, "change.stop_id"))
+    dropoff = dropoff_of(job)
+    named = stop_of(
+        job, (dropoff.first_attempt_id or dropoff.stop_id) if change.dropoff else change.stop_id, "change.stop_id"
+    )
+    stop = latest_attempt(job, named)
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or (stop.purpose == PICKUP and stops_passed(job)):
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you cannot change its {stop_text(stop)} now"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     which: dict[str, Any] = {"stop": stop.purpose, "stop_id": stop.stop_id}
     with about_field(_FIELD):
-        if stop_of(job, change.stop_id).state == job_pb.STOP_STATE_FAILED:
+        if named.state == job_pb.STOP_STATE_FAILED:
             record(context, pb.INTERVENTION_KIND_CHANGE_STOP, request, **about_job(job), **which)
             choice = courier_pb.Progress(step=courier_pb.PROGRESS_STEP_TRY_AGAIN, place=change.place)
             choose_follow_up(state, job, stop, choice, lifecycle.OPERATOR, now_us, context)

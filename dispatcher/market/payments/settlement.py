@@ -13,13 +13,13 @@ from dispatcher.core.messages import copied
 from dispatcher.core.reasons import why_of, with_why
 from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
 from dispatcher.market.job_model.loads import part_of_courier
-from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP_ID, route_of, stop_of
+from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP_ID, route_of, stop_of, stops_passed, with_route
 from dispatcher.market.payments.evidence import TRAIL_GAP_US, Finding, JobTrail, time_away_us
 from dispatcher.market.payments.holds import Hold, draft_hold
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
-from dispatcher.money.prices import Waiting
+from dispatcher.money.prices import Waiting, count_follow_up
 from dispatcher.money.tariffs import BASIS_POINTS, rounded, tariff_for
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -114,6 +114,10 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     the evidence supports, or all of it if an operator ends the job.
     """
     job = state.jobs[body.job_id]
+    if isinstance(body, events_pb.JobFailed) and body.HasField("pay"):  # dropped follow-ups need no evidence
+        job = with_route(job, route_of(job)[: stops_passed(job)])
+        count_follow_up(job.follow_up, job, body.fare, body.pay)
+        state = state.supposing(job)
     # After lost contact, the market has waited for the phone. That time does not make the job a long one.
     is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE
     trail = JobTrail(state, job, micros(state.couriers[job.courier_id].silent_since) if is_lost else now_us)

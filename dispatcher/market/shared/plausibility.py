@@ -1,7 +1,7 @@
 """Check whether a courier's report is physically possible, and flag implausible reports for human review.
 
-The checks are the distance to the stop and the speed. Held money has a flag too (dispatcher.market.payments.holds). The
-courier is notified of a flag and can add a statement.
+The checks are the distance to the stop, the speed and the place of a return. Held money has a flag too
+(dispatcher.market.payments.holds). The courier is notified of a flag and can add a statement.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dispatcher.languages.quantities import amount
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import Plausibility
 from dispatcher.market.job_model.schedule import Visit
-from dispatcher.market.job_model.stops import FIRST, LAST
+from dispatcher.market.job_model.stops import FIRST, LAST, SAME_PLACE_M, point_of
 from dispatcher.market.shared.review_procedure import fits_statement, holds_money, open_review, parties
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -25,7 +25,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
 
 ARRIVED, PICKED_UP, COMPLETED, NO_SHOW, FAILED = (
     courier_pb.PROGRESS_STEP_ARRIVED,
@@ -43,10 +42,11 @@ _STEP_TEXTS = complete(
         courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: N_("arrived at the drop-off"),
         NO_SHOW: N_("a no-show of the client"),
         COMPLETED: N_("completed"),
+        courier_pb.PROGRESS_STEP_RETURN: N_("returning"),
     },
     numbers_of(courier_pb.ProgressStep),
     "words for reported steps",
-    without={FAILED, *lifecycle.FOLLOW_UP_STEPS},
+    without={FAILED, courier_pb.PROGRESS_STEP_TRY_AGAIN},
 )
 _FACT_TEXTS = complete(
     {
@@ -68,6 +68,7 @@ _FACT_TEXTS = complete(
             "the job had left the courier while the phone was silent, and cannot return (accepted pay: {pay})"
         ),
         pb.PLAUSIBILITY_CHECK_FOLLOW_UP: N_("positions and times do not show the whole second attempt or return"),
+        pb.PLAUSIBILITY_CHECK_RETURN_PLACE: N_("the chosen address is {far} from the pickup"),
         pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
         ),
@@ -93,20 +94,27 @@ def facts(
     ``job``: the job before the report. ``at_us``: when the step happened; ``seen``, the newest position, may be later.
     """
     bounds = state.job_rules.plausibility
-    if bounds is None or step not in _STEP_TEXTS:
+    if bounds is None or step not in lifecycle.PROGRESS_STEPS:
         return []
-    job_id, courier = job.job_id, state.courier_index[job.courier_id]
-    stop = visit.point
-    found = []
+    courier, stop = state.courier_index[job.courier_id], visit.point
     logged_us = state.columns.position_us.item(courier)
     if logged_us and (seen is None or logged_us > seen.time_us):
-        found += _exceeded(STOP_DISTANCE, bounds, state.columns.last_point(courier), stop, abs(at_us - logged_us))
-    elif seen is not None:
+        seen = commands.SeenAt(*state.columns.last_point(courier), logged_us)
+    found = []
+    if seen is not None:
         found += _exceeded(STOP_DISTANCE, bounds, (seen.latitude, seen.longitude), stop, abs(at_us - seen.time_us))
     if step == COMPLETED and visit.rank == LAST and job.state == lifecycle.PICKED_UP:
-        pickup = state.visits[job_id][FIRST].point
+        pickup = state.visits[job.job_id][FIRST].point
         found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.stops[FIRST].end_time), 0))
     return found
+
+
+def facts_of_choice(job: job_pb.Job, choice: courier_pb.Progress) -> list[pb.ImplausibleFact]:
+    """Return a fact if a courier moves the return away from the sender. This check applies under every policy."""
+    is_moved = choice.step == courier_pb.PROGRESS_STEP_RETURN and choice.HasField("place")
+    metres = one_great_circle_m(*point_of(job.stops[FIRST].place.position), *point_of(choice.place.position))
+    fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_RETURN_PLACE, metres=metres, most_metres=SAME_PLACE_M)
+    return [fact] if is_moved and metres > SAME_PLACE_M else []
 
 
 def _exceeded(
@@ -125,31 +133,15 @@ def _exceeded(
 # --- Flags
 
 
-def flag_progress(
-    state: MarketState,
-    request: ReportProgressRequest,
-    found: list[pb.ImplausibleFact],
-    now_us: int,
-    drafts: Drafts,
-) -> None:
-    """Flag a report that lies outside the plausibility bounds.
+def flag_progress(state: MarketState, flag: pb.ProgressFlag, now_us: int, drafts: Drafts) -> None:
+    """Draft the flag of a report, with a review.
 
-    ``found``: the bounds that it exceeds. Later flags are added to the open review of the courier's flags while its
-    text is not full.
+    Later flags are added to the open review of the courier's flags while its text is not full.
     """
-    progress = request.progress
-    is_inner = any(visit.key.stop_id == progress.stop for visit in state.visits.get(progress.job_id, ())[1:LAST])
-    flag = pb.ProgressFlag(
-        courier_id=request.courier_id,
-        job_id=progress.job_id,
-        step=progress.step,
-        stop=progress.stop if is_inner else 0,
-        facts=found,
-    )
     body, flag_review = draft_flag(state, flag, drafts)
     if _is_interrupted(flag):
         flag_review.statement += " To pay for the work, overturn this flag with a compensation."
-    review = _shared_review(state, request.courier_id)
+    review = _shared_review(state, flag.courier_id)
     if review is None or not fits_statement(review, flag_review.statement):
         body.review_id = open_review(state, drafts, now_us, flag_review).review_id
         return
@@ -157,7 +149,7 @@ def flag_progress(
     drafts.add(
         review_statement_added=events_pb.ReviewStatementAdded(
             review_id=review.review_id,
-            person_id=request.courier_id,
+            person_id=flag.courier_id,
             statement=flag_review.statement,
             party_ids=sorted(parties(state, flag_review)),
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, occurred_time, occurred_us, span
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST, close_stops
+from dispatcher.market.job_model.stops import FIRST, close_stops, open_stops
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.changes import drop_change
 from dispatcher.market.state.couriers import PHASE_OF
@@ -176,9 +176,7 @@ def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: in
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
     _count_distance(state, courier, position, at_us)
-    plans.drop_stops(
-        courier, job.job_id, [stop.stop_id for stop in job.stops[:] if stop.state == job_pb.STOP_STATE_OPEN]
-    )
+    plans.drop_stops(courier, job.job_id, [stop.stop_id for stop in open_stops(job)])
     plans.update_etas(state, courier, position, leaves_us)
     update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)

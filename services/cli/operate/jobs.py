@@ -335,12 +335,14 @@ def change_stop(
     accept_late: AcceptLate = False,
 ) -> None:
     """Correct the place of a stop. The fare never rises. A failed stop gets a second attempt at the new place."""
-    options = {"--pickup": (pickup, PICKUP_ID), "--stop": (stop, number), "--dropoff": (dropoff, DROPOFF_ID)}
+    options = {"--pickup": (pickup, PICKUP_ID), "--stop": (stop, number), "--dropoff": (dropoff, 0)}
     given = [(option, text, stop_id) for option, (text, stop_id) in options.items() if text]
     if len(given) != 1:
         fail("set one of --pickup, --stop and --dropoff", USAGE)
     option, text, stop_id = given[0]
-    change = operations_pb.StopChange(stop_id=stop_id, place=place_of(text, option, label), accept_late=accept_late)
+    change = operations_pb.StopChange(
+        stop_id=stop_id, dropoff=bool(dropoff), place=place_of(text, option, label), accept_late=accept_late
+    )
     batch.intervene(transparency_pb.INTERVENTION_KIND_CHANGE_STOP, change=change)
 
 

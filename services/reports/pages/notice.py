@@ -76,7 +76,12 @@ _HOLDS = complete(
     numbers_of(pb.PlausibilityCheck),
     "the grounds for holding pay in the notice",
     # These checks hold no money.
-    without={pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED, pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB},
+    without={
+        pb.PLAUSIBILITY_CHECK_STOP_DISTANCE,
+        pb.PLAUSIBILITY_CHECK_SPEED,
+        pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB,
+        pb.PLAUSIBILITY_CHECK_RETURN_PLACE,
+    },
 )
 
 

@@ -67,7 +67,7 @@ def events_of(kind: str, count: int = 20) -> Iterator[events_pb.Event]:
         if kind == "stop_changed":
             body = event.stop_changed
             body.stop_id = body.stop_id if body.follow_up else draw.randint(0, 1)
-            body.by = draw.choice([job_pb.ACTOR_COURIER, job_pb.ACTOR_OPERATOR, job_pb.ACTOR_RULE])
+            body.by = draw.choice(job_pb.Actor.values()[1:])
         yield event
 
 

@@ -43,7 +43,7 @@ def test_the_timeline_names_stops_by_purpose_and_says_who_chose_them() -> None:
     events = (event for event in bench.log if event.WhichOneof("body") in ("stop_reported", "stop_changed"))
     assert [entry_of(event, Narrator(bench.market)).sentence.partition(" The fare")[0] for event in events] == [
         "Courier bo found nobody at the drop-off.",
-        "Nobody was at a door, so the goods return to the pickup.",
+        "Nobody was at a door, so the goods return.",
         "Courier bo chose to make a second attempt. The address is Elm Street.",
         "Courier bo chose to return the goods.",
         "Courier bo arrived at the return.",

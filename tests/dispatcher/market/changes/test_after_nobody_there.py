@@ -16,7 +16,7 @@ from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, open_stops, rout
 from gig.v1 import job_pb2
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
-from tests.support.kit import HERE, LatLng, Phone, intervention, north, place_at, stop
+from tests.support.kit import HERE, Bench, LatLng, Phone, intervention, north, place_at, stop
 from tests.support.market.operations import BY
 
 CASH, CONTACT = 3500, job_pb2.StopDetails(phone="0171 123")
@@ -154,7 +154,7 @@ def test_goods_return_to_the_pickup_or_to_another_address_without_cash_or_code(
     delivery.check_end("FAILED", "RETURNED", 0)
     paid, charged = bench.balances()
     assert paid > pay if by == "desk" and elsewhere else paid == pay
-    assert (charged, bench.reviews()) == (fare, [])
+    assert (charged, len(bench.reviews())) == (fare, int(by == "phone" and elsewhere is not None))
 
 
 @pytest.mark.parametrize("names_the_stop", [False, True])
@@ -162,10 +162,81 @@ def test_a_job_ends_without_a_return_and_without_cash(by: str, follow_up: str, n
     delivery = at_closed_door(by, follow_up)
     delivery.step("FAILED", stop=delivery.bench.job().stops[LAST].stop_id if names_the_stop else 0)
     delivery.check_end("FAILED", "FAILED", 0)
-    paid, charged = delivery.bench.balances()
-    assert charged == 0
-    assert paid + delivery.bench.held() >= delivery.agreed[0]
-    assert by == "desk" or paid <= delivery.agreed[0]
+    assert (delivery.bench.balances(), delivery.bench.held(), delivery.bench.reviews()) == ((843, 0), 0, [])
+    assert (delivery.prices(), delivery.bench.job().follow_up) == (delivery.agreed, job_pb2.FollowUp())
+
+
+def test_the_driven_part_of_an_abandoned_return_is_paid_on_the_word_of_a_human(by: str, follow_up: str) -> None:
+    delivery = at_closed_door(by, follow_up)
+    delivery.step("RETURN")
+    delivery.bench.drive(north(2000), 300)
+    delivery.step("FAILED")
+    assert (delivery.bench.balances(), delivery.bench.held()) == (((1139, 0), 0) if by == "desk" else ((843, 0), 296))
+
+
+def test_a_human_reviews_a_return_that_the_courier_moves_to_the_closed_door(by: str, follow_up: str) -> None:
+    delivery = at_closed_door(by, follow_up)
+    delivery.step("RETURN", place=place_at(north(50)))
+    assert not delivery.bench.reviews()
+    delivery.step("RETURN", place=place_at(DOOR))
+    delivery.step("COMPLETED")
+    delivery.check_end("FAILED", "RETURNED", 0)
+    said = "Job job was reported as returning, but the chosen address is 4.0 km from the pickup."
+    assert [review.statement for review in delivery.bench.reviews()] == ([said] if by == "phone" else [])
+
+
+def test_a_flag_names_the_stop_and_the_step_that_the_report_counts_for(by: str, follow_up: str) -> None:
+    delivery = Delivery(by, follow_up, load=TWO, stops=[stop(BETWEEN, unloaded=ONE)])
+    delivery.step("FAILED", stop=1, nobody_there=True)
+    delivery.step("TRY_AGAIN", stop=1)
+    delivery.by = "phone"
+    delivery.step("COMPLETED", stop=1)
+    delivery.step("ARRIVED", stop=DROPOFF_ID)
+    (review,) = delivery.bench.reviews()
+    assert "Stop 2 of job job was reported as completed" in review.statement
+    assert "Job job was reported as arrived at the drop-off" in review.statement
+
+
+@pytest.mark.parametrize("step", ["RETURN", "FAILED"])
+def test_a_return_keeps_its_chosen_address_and_prices_after_an_attempt(by: str, follow_up: str, step: str) -> None:
+    delivery = at_closed_door(by, follow_up)
+    delivery.step("RETURN", place=place_at(DEPOT))
+    prices = delivery.prices()
+    delivery.step("TRY_AGAIN")
+    delivery.step(step, nobody_there=step == "FAILED")
+    assert [one.place for one in open_stops(delivery.bench.job())] == [place_at(DEPOT)]
+    assert delivery.prices() == prices
+
+
+@pytest.mark.parametrize("refuses", [False, True])
+def test_another_door_owes_no_fare_and_goods_that_it_refuses_return(by: str, follow_up: str, refuses: bool) -> None:
+    delivery = Delivery(by, follow_up, load=TWO, stops=[stop(BETWEEN, unloaded=ONE)], pays_cash=True)
+    bench = delivery.bench
+    bench.drive(BETWEEN, 600)
+    delivery.step("FAILED", stop=1, nobody_there=True)
+    bench.drive(DOOR, 600)
+    delivery.step("COMPLETED", delivery.code)
+    delivery.step("TRY_AGAIN", stop=1)
+    assert [due.stop_id for due in cash_due(bench.job())] == [DROPOFF_ID]
+    bench.drive(BETWEEN, 600)
+    if refuses:
+        delivery.step("FAILED", stop=bench.job().stops[LAST].stop_id)
+        bench.drive(HERE, 600)
+    delivery.step("COMPLETED")
+    delivery.check_end("FAILED" if refuses else "COMPLETED", "RETURNED" if refuses else "DELIVERED", CASH)
+    rest = delivery.prices()[1] - delivery.agreed[1]
+    assert queries.open_accounts(bench.market)["ann"].balance.minor_units == CASH - rest
+
+
+def test_a_correction_finds_the_dropoff_of_an_upgraded_job_whose_follow_up_has_its_id(by: str, follow_up: str) -> None:
+    log = at_closed_door(by, follow_up).bench.log
+    changed = log[-1].stop_changed
+    _, dropoff, last = changed.job.stops
+    dropoff.stop_id, last.first_attempt_id = 1, last.first_attempt_id and 1
+    last.stop_id = changed.stop_id = changed.plan[0].stop_id = DROPOFF_ID
+    bench = Bench.after(log)
+    bench.do(intervention("change_stop", "job", change={"dropoff": True, "place": place_at(RIGHT_DOOR)}, **BY))
+    assert [(one.first_attempt_id, one.place) for one in open_stops(bench.job())] == [(1, place_at(RIGHT_DOOR))]
 
 
 def test_goods_return_if_nobody_is_at_the_corrected_address_either(by: str, follow_up: str) -> None:

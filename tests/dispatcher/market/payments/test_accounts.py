@@ -309,7 +309,8 @@ def test_the_ledger_has_the_cash_fare_that_the_courier_was_asked_to_take_at_each
         taken += sum(due.amount.minor_units for due in cash_due(bench.job()))
         bench.progress("COMPLETED")
         assert balances(bench)["bo"] == legs_of(bench, "bo") - taken
-    assert taken == (first_fare if follow_up == "RETURN" else bench.job().fare.total.minor_units)
+    assert taken == first_fare
+    assert balances(bench)["ann"] == first_fare - bench.job().fare.total.minor_units
 
 
 @pytest.mark.parametrize("wait_s", [0, 7200], ids=["job in memory", "job forgotten"])

@@ -18,7 +18,7 @@ import {
 import { shortTime, timestamp } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
-import { BETWEEN, cashAt, HANDOVER, PICKUP, RETURN, stopName } from "/assets/shared/stops.js";
+import { BETWEEN, cashAt, dropoffOf, HANDOVER, PICKUP, RETURN, stopName } from "/assets/shared/stops.js";
 
 const CODE = "PROOF_KIND_CODE";
 const PHOTO = "PROOF_KIND_PHOTO";
@@ -174,6 +174,7 @@ function failuresAt(stop) {
       ],
     ];
   }
+  const isOtherDoor = Boolean(stop.firstAttemptId) && stop.stopId !== dropoffOf(stop.job).stopId;
   const canFail = stop.purpose !== HANDOVER;
   return [
     canFail &&
@@ -185,7 +186,7 @@ function failuresAt(stop) {
         { nobodyThere: true },
       ],
     canFail &&
-      !stop.isLast && [
+      (!stop.isLast || (isOtherDoor && state.policy.hasFollowUps)) && [
         gettext("I cannot serve this stop"),
         gettext("The job goes on without it."),
         "FAILED",

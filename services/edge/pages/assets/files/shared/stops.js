@@ -55,7 +55,7 @@ export const hasOnlyFollowUps = ({ stops }) =>
 
 /** Say where the goods return to, unless somebody names another address. */
 export function returnSentence(job) {
-  const stop = routeOf(job).find(({ purpose }) => purpose === RETURN) ?? job.stops[0];
+  const stop = job.stops.findLast(({ purpose }) => purpose === RETURN) ?? job.stops[0];
   return gettext("The goods return to {address}, unless you choose another address.", {
     address: stopName(stop).address,
   });
