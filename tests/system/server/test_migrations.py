@@ -234,9 +234,9 @@ async def test_open_jobs_keep_their_codes_and_links_and_end_with_the_money_of_th
         "redirected": "failed",
     }
     assert {case: value_name(JobOutcome, job.outcome) for case, job in jobs.items()} == outcomes
-    assert {case: MessageToDict(job.money, preserving_proto_field_name=True) for case, job in jobs.items()} == RECORDED[
-        "money"
-    ]
+    # That commit also counted the pay for the attempt that this courier gives up.
+    money = RECORDED["money"] | {"redirected": {"held_minor_units": "1362"}}
+    assert {case: MessageToDict(job.money, preserving_proto_field_name=True) for case, job in jobs.items()} == money
     events = [event async for event in LogReader(connection, MARKET).read()]
     ledger, _ = check_ledger(events)
     assert {"workers": ledger.workers, "accounts": ledger.accounts} == RECORDED["ledger"]
