@@ -124,6 +124,7 @@ async def test_each_choice_after_nobody_was_there_ends_the_job(
     await expect(phone.stop).to_contain_text("ReturnBakery")
     await desk.open(screen, f"?job={trip.job.job_id}")
     await expect(stops).to_contain_text(["Pickup", "Drop-off nobody there", "Return"])
+    await expect(stops.nth(1)).to_contain_text("$12.50 not collected")
     await (choose_on_phone(phone.page, choice, address) if by == "phone" else choose_at_desk(screen, choice, address))
     if outcome == DELIVERED:
         for text in ("Second attempt", address or DOOR_LABEL, "Marta Vila", "Collect $12.50", "a signature"):
@@ -139,6 +140,7 @@ async def test_each_choice_after_nobody_was_there_ends_the_job(
     else:
         await expect(row).to_contain_text(re.compile(f"#{trip.job.number}{DOOR_LABEL}.*failed"))
         await expect(stops.last).to_contain_text("Return not served")
+        await expect(screen.locator("#subject")).to_contain_text("calculated fare$5.57")
     await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
     assert (await trip.result()).outcome == outcome
 
@@ -163,6 +165,22 @@ async def test_a_courier_delivers_after_all_without_a_network(trip, knows_return
     assert (done.outcome, done.fare.total) == (DELIVERED, trip.job.fare.total)
     assert [proof.stop for proof in done.proofs] == [done.stops[-1].stop_id]
     await expect(phone.alerts).not_to_contain_text("refused")
+
+
+async def test_only_the_desk_offers_another_attempt_after_a_chosen_one_has_failed(desk, screen, trip) -> None:
+    phone = trip.phone
+    await trip.miss()
+    await choose_on_phone(phone.page, "Deliver after all", "")
+    await expect(phone.stop).to_contain_text("Second attempt")
+    await trip.miss()
+    await expect(phone.stop).to_contain_text("ReturnBakery")
+    await expect(phone.page.get_by_text("To try this stop again, call an operator.")).to_be_visible()
+    await expect(phone.page.get_by_role("button", name="deliver")).to_have_count(0)
+    await desk.open(screen, f"?job={trip.job.job_id}")
+    await choose_at_desk(screen, "Deliver after all", "")
+    await expect(phone.stop).to_contain_text("Second attempt")
+    await phone.do_next_stop()
+    assert (await trip.result()).outcome == DELIVERED
 
 
 async def test_a_handover_is_named_by_the_nearest_address_or_in_words(desk, screen, trip, browser) -> None:

@@ -64,13 +64,20 @@ export function missedCard(missed) {
   const problem = errorLine();
   const attempt = latestAttempt(stop.job, stop);
   const canDeliverNow = isOpen(attempt) && !attempt.after;
-  const choices = { ...(!canDeliverNow && { deliver }), correct, ...(hasOnlyFollowUps(stop.job) && { giveBack, end }) };
+  // The market refuses a courier's further attempt. Without a network, they would learn that after taking the cash.
+  const needsOperator = attempt.isChosen && !isOpen(attempt);
+  const choices = {
+    ...(!needsOperator && !canDeliverNow && { deliver }),
+    ...(!needsOperator && { correct }),
+    ...(hasOnlyFollowUps(stop.job) && { giveBack, end }),
+  };
   return el(
     "section",
     { class: "card stack" },
     el("div", { class: "title" }, el("h2", {}, jobName(stop)), badge(...stopFailure(stop))),
     el("p", {}, stop.name.line),
     phone && callLink(phone, gettext("Call")),
+    needsOperator && el("p", {}, gettext("To try this stop again, call an operator.")),
     ...Object.entries(choices).map(([name, choose]) =>
       button(
         FOLLOW_UPS[name],

@@ -58,14 +58,16 @@ function termsOf({ place, after, before, serviceTime }) {
 }
 
 function stopItem(job, stop) {
-  const { state, details = {}, code, reason } = stop;
+  const { state, details = {}, code, reason, collectMinorUnits } = stop;
   const { title, contact, address } = stopName(stop);
   const failure = stopFailure(stop);
-  const cash = cashAt(job, stop);
+  const cash = !failure && cashAt(job, stop);
+  const uncollected = failure && collectMinorUnits && money(collectMinorUnits, currencyOf(job.fare?.total));
   const remarks = [
     reason,
     code && gettext("code {code}", { code }),
     cash && gettext("collect {amount}", { amount: moneyOf(cash) }),
+    uncollected && gettext("{amount} not collected", { amount: uncollected }),
   ];
   return el(
     "li",
@@ -213,9 +215,11 @@ function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp
   const text = (amount) => money(amount, currencyOf(fare?.total));
   const ifAny = (amount) => amount && text(amount);
   const ended = endTime && booked; // after a handover, a job in progress has booked the first courier's pay
+  const isOtherFare = ended && fare && text(ended.fareMinorUnits) !== moneyOf(fare.total);
   return [
     [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
     [gettext("pay"), ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
+    [gettext("calculated fare"), isOtherFare && moneyOf(fare.total)],
     [gettext("fare for follow-ups"), ifAny(followUp?.fareMinorUnits)],
     [gettext("expenses"), ifAny(sum(expenses.map((one) => minorUnits(one.minorUnits))))],
     [gettext("held for a review"), ifAny(booked?.heldMinorUnits)],
