@@ -273,6 +273,8 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
         else "",
         reference=settled.rule,
     )
+    if about.kind == pb.INTERVENTION_KIND_ASSIGN_JOB and len(about.job_ids) > 1:
+        did = language.gettext("An operator chose the courier of {count} jobs.", count=len(about.job_ids))
     if about.kind == pb.INTERVENTION_KIND_ADJUST_PAY and about.job_ids:
         did = language.gettext("An operator adjusted your pay for job {job}.", job=about.job_ids[0])
     violations = "; ".join([*about.accepted_violations, *(sentence(why, language) for why in about.why)])

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import tzinfo
 from math import ceil
+from typing import TypeVar
 from zoneinfo import ZoneInfo
 
 from google.protobuf.message import Message
@@ -14,6 +16,7 @@ from dispatcher.core.times import SECOND, span
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
 
 # --- Time zone
 
@@ -31,6 +34,19 @@ def time_zone_of(policy: policy_pb.Policy, rules: bytes = b"") -> ZoneInfo:
 def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:
     """Return a market's time zone after an event, for those who read its log without its state."""
     return time_zone_of(event.policy_set.policy) if event.HasField("policy_set") else before
+
+
+# --- Vehicles
+
+Row = TypeVar("Row", policy_pb.VehicleCapacity, policy_pb.VehicleCost, policy_pb.VehicleSpeed)
+
+
+def by_vehicle(rows: Iterable[Row]) -> dict[types_pb.VehicleType, Row]:
+    """Return the rows of a policy's table by type of vehicle. A cargo bike without a row gets the bicycle's."""
+    found = {row.vehicle_type: row for row in rows}
+    if types_pb.VEHICLE_TYPE_BICYCLE in found:
+        found.setdefault(types_pb.VEHICLE_TYPE_CARGO_BIKE, found[types_pb.VEHICLE_TYPE_BICYCLE])
+    return found
 
 
 # --- Late reports

@@ -232,7 +232,9 @@ def _vehicles(properties: dict[str, Any]) -> int:
         return EVERY_VEHICLE
     if not isinstance(names, list) or not names or not all(isinstance(n, str) and n in VEHICLES for n in names):
         raise ValueError(f"vehicles must be a list out of {', '.join(VEHICLES)}, not {_shown(names)}")
-    return sum(VEHICLES[name] for name in set(names))
+    # A cargo bike is a bicycle too.
+    barred = {*names, "cargo_bike"} if "bicycle" in names else set(names)
+    return sum(VEHICLES[name] for name in barred)
 
 
 def _multiplier(properties: dict[str, Any]) -> float:

@@ -19,7 +19,7 @@ from geo.units import Bools, Floats, Ints
 POINTS_AT_A_TIME = 4096
 
 # The bit of each vehicle by its name in zone files: 1 << gig.v1.VehicleType.
-VEHICLES = {"car": 1 << 1, "van": 1 << 2, "motorcycle": 1 << 3, "bicycle": 1 << 4, "foot": 1 << 5}
+VEHICLES = {"car": 1 << 1, "van": 1 << 2, "motorcycle": 1 << 3, "bicycle": 1 << 4, "foot": 1 << 5, "cargo_bike": 1 << 6}
 EVERY_VEHICLE = sum(VEHICLES.values())
 
 KM_PER_DEGREE = 111.195

@@ -29,7 +29,7 @@ from services.client.messages import (
 from services.client.person import AsyncPerson
 from services.client.server import Server, Token
 
-Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "foot"]
+Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "cargo_bike", "foot"]
 ExpenseKind: TypeAlias = Literal["toll", "parking", "congestion_charge", "airport_fee"]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Literal, Protocol, TypeAlias
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -94,9 +94,17 @@ def delivery(
     pickup_after: datetime | None = None,
     dropoff_before: datetime | None = None,
     hard_dropoff_window: bool = False,
+    goods: Literal["meal", "express", "parcel"] | None = None,
 ) -> JobSpec:
-    """Return the description of a delivery, like ``ride``. ``pickup_after``: when a meal is ready, for example."""
-    return _spec(JOB_KIND_DELIVERY, pickup, dropoff, stops, pickup_after, dropoff_before, hard_dropoff_window)
+    """Return the description of a delivery, like ``ride``. ``pickup_after``: when a meal is ready, for example.
+
+    ``goods``: a meal is cooked to order, express goods are ready and urgent, and a parcel travels in a tour. By
+    default, the client's profile or the policy decides.
+    """
+    spec = _spec(JOB_KIND_DELIVERY, pickup, dropoff, stops, pickup_after, dropoff_before, hard_dropoff_window)
+    if goods:
+        spec.MergeFrom(JobSpec(goods=f"GOODS_{goods.upper()}"))
+    return spec
 
 
 def place_at(at: AnyPlace) -> Place:

@@ -8,6 +8,7 @@ from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import micros
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
+from dispatcher.market.people.profiles import profile_of
 from dispatcher.market.reservations.decide import answer_ahead
 from dispatcher.market.rounds.offers import accept, answered, other_offers, with_plan, withdrawal
 from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
@@ -16,6 +17,7 @@ from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.policy.defaults import by_vehicle
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -47,7 +49,7 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
         check_at_most(state, "online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
     profile = copied(online.profile)
     if not profile.HasField("capacity"):
-        profile.capacity.CopyFrom(_default_capacity(state, profile.vehicle_type))
+        profile.capacity.CopyFrom(_default_capacity(state, request.courier_id, profile.vehicle_type))
     event = events_pb.CourierOnline(
         courier_id=request.courier_id,
         courier_number=state.courier_index.get(request.courier_id, len(state.columns.ids)),
@@ -64,12 +66,16 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     return request.courier_id
 
 
-def _default_capacity(state: MarketState, vehicle: types_pb.VehicleType) -> types_pb.Load:
-    """Return the capacity that the policy sets for a type of vehicle."""
-    for row in state.policy.capacities:
-        if row.vehicle_type == vehicle:
-            return row.capacity
-    raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
+def _default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.VehicleType) -> types_pb.Load:
+    """Return the policy's capacity for a type of vehicle, with the amounts that the courier's profile has instead."""
+    usual = by_vehicle(state.policy.capacities).get(vehicle)
+    if usual is None:
+        raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
+    capacity = copied(usual.capacity)
+    for own in profile_of(state, courier_id).capacities:
+        if own.vehicle_type == vehicle:
+            capacity.MergeFrom(own.capacity)
+    return capacity
 
 
 @decides(GoOfflineRequest)

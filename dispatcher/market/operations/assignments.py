@@ -18,7 +18,14 @@ from dispatcher.market.job_model.stops import FIRST, key_of, point_of
 from dispatcher.market.jobs.decide import place_again
 from dispatcher.market.operations.decide import about_job, record_for_asked
 from dispatcher.market.reservations.steps import reserve_by_hand, take_reservation
-from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
+from dispatcher.market.rounds.offers import (
+    accept,
+    fill_jobs_and_pay,
+    fill_reserved_pickup,
+    fill_tour,
+    open_offers,
+    withdrawal,
+)
 from dispatcher.market.rounds.plan_checks import CAPACITY, Plan, PlanProblem, most_jobs, plan_with
 from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, OPERATOR_DECIDED, record, required
 from dispatcher.market.shared.job_checks import ended_job
@@ -41,27 +48,31 @@ AGREED = pb.ASSIGNMENT_MODE_AGREED
 
 @decides(pb.INTERVENTION_KIND_ASSIGN_JOB)
 def assign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Offer a waiting or scheduled job to a courier, or record that the courier has agreed to do it."""
+    """Offer a waiting or scheduled job, or a tour, to a courier, or record that the courier has agreed to do it."""
     job, chosen = state.job(context.item_id), required(request, "assignment")
-    if job.state == lifecycle.SCHEDULED:
+    if job.state == lifecycle.SCHEDULED and not request.as_tour:
         if is_reserved(job) and job.reservation.courier_id != chosen.courier_id:
             text = f"another courier has reserved job {job.job_id!r}: reassign it to take it from them"
             raise WrongState("JOB_STATE", text, job_id=job.job_id)
         _check_evidence(chosen)
         reserve_by_hand(state, job, request, context)
         return job.job_id
-    open_ = open_offers(state, job.offer_id)
-    if job.state != lifecycle.OFFERED:
-        next_state(job, Step.OFFER)
-    elif chosen.mode != AGREED and any(offer.courier_id == chosen.courier_id for offer in open_):
+    jobs = [state.job(job_id) for job_id in request.job_ids] if request.as_tour else [job]
+    by_offer = {one.offer_id: one for one in jobs}
+    open_ = [offer for offer_id in by_offer for offer in open_offers(state, offer_id)]
+    for one in jobs:
+        if one.state != lifecycle.OFFERED:
+            next_state(one, Step.OFFER)
+    if chosen.mode != AGREED and any(offer.courier_id == chosen.courier_id for offer in open_):
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=job.job_id)
-    plan = checked_plan(state, job, chosen, context)
-    decision_id = record_assignment(context, request, plan, client_id=job.client_id)
-    record_for_asked(state, context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, job, chosen.courier_id)
+    plan = checked_plan(state, jobs, chosen, context)
+    decision_id = _record_with_clients(context, request, plan, jobs)
+    for one in by_offer.values():
+        record_for_asked(state, context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, one, chosen.courier_id)
     for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
         if offer_id:
             context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
-    draft_offer(state, job, chosen, plan, decision_id, context)
+    draft_offer(state, jobs, chosen, plan, decision_id, context)
     return job.job_id
 
 
@@ -95,7 +106,7 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
     _check_releasable(job)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
-    plan = checked_plan(state, job, chosen, context)
+    plan = checked_plan(state, [job], chosen, context)
     record(context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, **about_job(job))
     _release(job, context)
     # Draft a separate record, so that neither courier learns the other's id.
@@ -105,7 +116,7 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
         context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     released = copied(job)
     remove_detour(released)
-    draft_offer(state, released, chosen, plan, decision_id, context)
+    draft_offer(state, [released], chosen, plan, decision_id, context)
     return job.job_id
 
 
@@ -151,10 +162,10 @@ def _check_releasable(job: job_pb.Job) -> None:
         raise WrongState(error.reason, text, **error.metadata) from error
 
 
-def checked_plan(state: MarketState, job: job_pb.Job, chosen: Assignment, context: Context) -> Plan:
-    """Return the courier's plan with the job. Raise a DispatchError if the courier cannot or should not get it."""
+def checked_plan(state: MarketState, jobs: list[job_pb.Job], chosen: Assignment, context: Context) -> Plan:
+    """Return the courier's plan with the jobs. Raise a DispatchError if the courier cannot or should not get them."""
     _check_evidence(chosen)
-    plan = _plan_by_hand(state, job, chosen, context.live.seen(chosen.courier_id), context.now_us)
+    plan = _plan_by_hand(state, jobs, chosen, context.live.seen(chosen.courier_id), context.now_us)
     accepted = set(chosen.accepted_violations) - CAPACITY
     broken = [violation for violation in plan.broken if violation.constraint not in accepted]
     if broken:
@@ -167,14 +178,21 @@ def checked_plan(state: MarketState, job: job_pb.Job, chosen: Assignment, contex
 
 
 def _plan_by_hand(
-    state: MarketState, job: job_pb.Job, chosen: Assignment, seen: commands.SeenAt | None, now_us: int
+    state: MarketState, jobs: list[job_pb.Job], chosen: Assignment, seen: commands.SeenAt | None, now_us: int
 ) -> Plan:
-    """Return the courier's best plan with the job, with all its violations. Raise a DispatchError if there is none."""
+    """Return the courier's plan with the jobs, with all its violations. Raise a DispatchError if there is none.
+
+    One job gets its best place in the plan. Several jobs follow the plan as a tour.
+    """
     courier = working_courier(state, chosen.courier_id)
-    _check_free(state, job, courier, chosen)
+    _check_free(state, jobs, courier, chosen)
     state = copy(state)
     state.exclusions = {}  # the wait after an earlier offer holds only for rounds
-    return plan_with(state, courier, job.job_id, state.position_delta(chosen.courier_id, seen), now_us)
+    moved = state.position_delta(chosen.courier_id, seen)
+    if len(jobs) == 1:
+        return plan_with(state, courier, jobs[0].job_id, moved, now_us)
+    problem = PlanProblem.of(state, courier, [job.job_id for job in jobs], moved, now_us)
+    return problem.plan(problem.tour_order())
 
 
 def candidate(
@@ -189,7 +207,7 @@ def candidate(
         next_state(job, Step.RELEASE)
     chosen = Assignment(courier_id=courier_id, mode=AGREED)
     try:
-        plan = _plan_by_hand(state, job, chosen, seen, now_us)
+        plan = _plan_by_hand(state, [job], chosen, seen, now_us)
     except DispatchError as error:
         found.error_reason = error.reason
         return found
@@ -211,18 +229,18 @@ def _check_evidence(chosen: Assignment) -> None:
         raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
 
 
-def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: Assignment) -> None:
+def _check_free(state: MarketState, jobs: list[job_pb.Job], courier: courier_pb.Courier, chosen: Assignment) -> None:
     """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
-    courier_id, most = courier.courier_id, most_jobs(state)
-    if urgent_jobs(state, [*courier.job_ids, job.job_id]) > most:
+    courier_id, most = courier.courier_id, most_jobs(state, len(jobs))
+    if urgent_jobs(state, [*courier.job_ids, *(job.job_id for job in jobs)]) > most:
         text = f"the courier has {plural(len(courier.job_ids), 'job')}, and the policy allows {most}"
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
-    if courier_id == job.client_id:
+    if any(courier_id == job.client_id for job in jobs):
         raise WrongState("BLOCKED", "the courier has ordered this job: choose another courier", courier_id=courier_id)
-    if state.blocks_between(job.client_id, courier_id):
+    if any(state.blocks_between(job.client_id, courier_id) for job in jobs):
         text = "the courier and the client are blocked from matches: call SetBlock first"
         raise WrongState("BLOCKED", text, courier_id=courier_id)
-    if courier.offer_id and courier.offer_id != job.offer_id and chosen.mode != AGREED:
+    if courier.offer_id and all(courier.offer_id != job.offer_id for job in jobs) and chosen.mode != AGREED:
         text = "the courier considers another offer: wait for the answer, or choose another courier"
         raise WrongState("COURIER_HAS_OFFER", text, courier_id=courier_id)
 
@@ -239,7 +257,7 @@ def record_assignment(
         context,
         pb.INTERVENTION_KIND_ASSIGN_JOB,
         request,
-        job_ids=[context.item_id],
+        job_ids=request.job_ids if request.as_tour else [context.item_id],
         client_id=client_id,
         courier_id=chosen.courier_id,
         mode=chosen.mode,
@@ -248,23 +266,35 @@ def record_assignment(
     )
 
 
+def _record_with_clients(context: Context, request: InterveneRequest, plan: Plan, jobs: list[job_pb.Job]) -> str:
+    """Record the choice for the clients too, so that none learns of another's jobs. Return the courier's decision."""
+    client_ids = dict.fromkeys(job.client_id for job in jobs)
+    if len(client_ids) == 1:
+        return record_assignment(context, request, plan, jobs[0].client_id)
+    for client_id in client_ids:
+        own = [job.job_id for job in jobs if job.client_id == client_id]
+        record(context, pb.INTERVENTION_KIND_ASSIGN_JOB, request, job_ids=own, client_id=client_id)
+    return record_assignment(context, request, plan)
+
+
 def _release(job: job_pb.Job, drafts: Drafts) -> None:
     """Take a job from its courier, who is not at fault."""
     drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, OPERATOR_DECIDED))
 
 
 def draft_offer(
-    state: MarketState, job: job_pb.Job, chosen: Assignment, plan: Plan, decision_id: str, context: Context
+    state: MarketState, jobs: list[job_pb.Job], chosen: Assignment, plan: Plan, decision_id: str, context: Context
 ) -> None:
     """Draft an offer, and its acceptance if the courier has agreed."""
     event = context.add()
     offer = event.offer_made.offer
     offer.offer_id = context.new_id("offer", event)
     offer.courier_id, offer.intervention_decision_id = chosen.courier_id, decision_id
-    fill_jobs_and_pay(offer, state, [job], context.now_us)
+    fill_jobs_and_pay(offer, state, jobs, context.now_us)
     fill_reserved_pickup(offer, state, state.courier_index[chosen.courier_id])
     offer.plan.extend(plan.stops)
-    _fill_pickup_route(offer, state, job, context)
+    fill_tour(offer, state)
+    _fill_pickup_route(offer, state, jobs[0], context)
     if chosen.mode == AGREED:
         accept(state, offer, AGREED_WITH_OPERATOR, context.now_us, context)
 

@@ -71,7 +71,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     set_prices(changed, job.fare, rest.pay, job.surge)
     changed.courier_id, changed.offer_id = chosen.courier_id, ""
     with_rest = state.supposing(rest)
-    plan = checked_plan(with_rest, rest, chosen, context)
+    plan = checked_plan(with_rest, [rest], chosen, context)
 
     record(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **about_job(job))
     handed = context.add().job_handed_over
@@ -90,7 +90,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     if offer_id := state.couriers[chosen.courier_id].offer_id:
         context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
     first = len(context.events)
-    draft_offer(with_rest, rest, chosen, plan, decision_id, context)
+    draft_offer(with_rest, [rest], chosen, plan, decision_id, context)
     made, accepted = context.events[first : first + 2]
     made.offer_made.offer.jobs[0].handed_over = True
     accepted.offer_answered.ClearField("expected")  # the times announced to the client are about the real pickup

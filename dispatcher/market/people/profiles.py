@@ -1,4 +1,4 @@
-"""Profiles: the names, phone numbers and usual pickups of clients and couriers."""
+"""Profiles: the names, phone numbers and defaults of clients and couriers."""
 
 from __future__ import annotations
 
@@ -34,6 +34,12 @@ def set_profile(state: MarketState, request: SetProfileRequest, context: Context
         profile.roles[:] = sorted(request.roles)
     if request.HasField("employment_status"):
         profile.employment_status = request.employment_status
+    if request.HasField("goods"):
+        profile.goods = request.goods
+    if request.HasField("capacity"):
+        rows = {row.vehicle_type: row for row in (*profile.capacities, request.capacity)}
+        del profile.capacities[:]
+        profile.capacities.extend(row for row in rows.values() if row.capacity.ByteSize())
     body = context.add().profile_set
     body.profile.CopyFrom(profile)
     body.operator_id = "" if is_own else context.caller_id

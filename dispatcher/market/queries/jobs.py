@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Mapping
+from itertools import pairwise
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
@@ -11,7 +12,7 @@ from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.promises import patient_until_us
 from dispatcher.market.job_model.schedule import Visit
-from dispatcher.market.job_model.stops import StopKey, wanted_us
+from dispatcher.market.job_model.stops import FIRST, StopKey, wanted_us
 from dispatcher.market.jobs import proofs
 from dispatcher.market.operations import assignments
 from dispatcher.market.rounds import waits
@@ -19,6 +20,8 @@ from dispatcher.market.shared import client_limits as limits
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import ClosedOffer
 from dispatcher.market.travel import disclosure
+from dispatcher.market.travel.plans import route_metres
+from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
@@ -91,6 +94,18 @@ def longest_waits(market: Market, count: int, before_us: int) -> list[tuple[int,
         for job_id, job in market.state.queue.items()
     )
     return heapq.nsmallest(count, (wait for wait in waits if wait[0] < before_us))
+
+
+def planned_tours(market: Market, count: int) -> Iterator[lists_pb.PlannedTour]:
+    """Yield at most ``count`` tours: the waiting parcels that the last round has planned, by courier and shop."""
+    state, tours = market.state, dict[tuple[str, Point], list[str]]()
+    for job_id, number in state.planned.items():
+        if job_id in state.queue and state.queue[job_id].is_parcel:
+            tours.setdefault((state.columns.ids[number], state.visits[job_id][FIRST].point), []).append(job_id)
+    for (courier_id, shop), job_ids in sorted(tours.items())[:count]:
+        doors = [door.point for job_id in job_ids for door in state.visits[job_id][1:]]
+        metres = sum(route_metres(state, courier_id, *leg) for leg in pairwise([shop, *doors]))
+        yield lists_pb.PlannedTour(courier_id=courier_id, job_ids=job_ids, distance_metres=metres)
 
 
 def candidate(market: Market, job_id: str, courier_id: str, seen: SeenAt | None, now_us: int) -> lists_pb.Candidate:

@@ -146,6 +146,12 @@ class PlanProblem:
 
         return min([*plans, *(self.plan(order, judge) for order in tried)], key=rank)
 
+    def tour_order(self) -> Ints:
+        """Return the order with the accepted stops first, then all new pickups, and then the other stops job by job."""
+        pickups = self.accepted + np.cumsum([0, *self.new[:-1]])
+        first = np.r_[: self.accepted, pickups]
+        return np.concatenate([first, np.setdiff1d(np.arange(len(self.stops)), first)])
+
     def _violation(self, violation: Violation) -> PlanViolation:
         return PlanViolation(violation.constraint.name, self.stops[violation.point].job_id, violation.amount)
 
@@ -181,9 +187,7 @@ def plan_with(state: MarketState, courier: courier_pb.Courier, job_id: str, move
 def _orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
     """Return the orders to try. New stops come between accepted ones if the policy or the courier allows it."""
     if len(problem.new) > PICK_UP_ALL_FIRST:  # a tour has too many orders
-        pickups = problem.accepted + np.cumsum([0, *problem.new[:-1]])
-        first = np.r_[: problem.accepted, pickups]
-        return np.concatenate([first, np.setdiff1d(np.arange(len(problem.stops)), first)])[None, :]
+        return problem.tour_order()[None, :]
     appends = problem.problem.sharing.insertion is Insertion.APPEND and not courier.may_reorder
     insertion = Insertion.APPEND if appends else Insertion.INSERT
     return orders(problem.accepted, problem.new, insertion, state.policy.matching.sharing.frozen_stops)

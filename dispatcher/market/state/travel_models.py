@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, tzinfo
 
 from dispatcher.core.times import SECOND, span
+from dispatcher.policy.defaults import by_vehicle
 from geo.travel.models import PROFILE_MPS, HourlyTravel, Planar, Profile, StraightLine, TravelTime
 from geo.travel.roads.model import OnRoads, Roads, by_profile, uses_roads
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -48,7 +49,7 @@ class Vehicles:
     def __init__(self, policy: policy_pb.TravelPolicy, travel: TravelTime) -> None:
         self._travel, self.trust_stated_speeds = travel, policy.trust_stated_speeds
         self.on_roads = [by_profile(travel, profile) for profile in Profile if uses_roads(travel)]
-        self.usual_mps = {row.vehicle_type: row.speed_mps for row in policy.vehicle_speeds}
+        self.usual_mps = {vehicle: row.speed_mps for vehicle, row in by_vehicle(policy.vehicle_speeds).items()}
 
     def model_mps(self, at_us: int) -> float:
         """Return the speed for which the travel model gives its times, in m/s."""

@@ -21,6 +21,7 @@ PROFILES: dict[int, Profile] = {
     types_pb.VEHICLE_TYPE_VAN: Profile.CAR,
     types_pb.VEHICLE_TYPE_MOTORCYCLE: Profile.CAR,
     types_pb.VEHICLE_TYPE_BICYCLE: Profile.BICYCLE,
+    types_pb.VEHICLE_TYPE_CARGO_BIKE: Profile.BICYCLE,
     types_pb.VEHICLE_TYPE_FOOT: Profile.FOOT,
 }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from zoneinfo import ZoneInfo
 
-from dispatcher.policy.defaults import half_life_s, time_zone_of
+from dispatcher.policy.defaults import by_vehicle, half_life_s, time_zone_of
 from gig.v1 import policy_pb2 as policy_pb
 
 REVIEW = policy_pb.STANDING_LEVEL_UNDER_REVIEW
@@ -50,7 +50,7 @@ def policy_parameters(policy: policy_pb.Policy) -> PolicyParameters:
         version=policy.version,
         currency=policy.currency_code,
         floor_per_hour=policy.work.floor_per_hour or floor.per_online_hour or engaged,
-        costs_per_km={cost.vehicle_type: cost.per_km_thousandths / 1000 for cost in policy.work.costs},
+        costs_per_km={vehicle: row.per_km_thousandths / 1000 for vehicle, row in by_vehicle(policy.work.costs).items()},
         thresholds=sorted(rule.threshold for rule in score_rules),
         review_threshold=max((rule.threshold for rule in reviewing), default=None),
         prior_weight=ratings.prior_weight,

@@ -55,7 +55,7 @@ SHIFTS = pa.schema(
         pa.field("offline_time", TIME, nullable=False),
         pa.field("latitude", pa.float64(), nullable=False),
         pa.field("longitude", pa.float64(), nullable=False),
-        # car, van, motorcycle, bicycle, foot.
+        # car, van, motorcycle, bicycle, cargo_bike, foot.
         pa.field("vehicle", pa.string(), nullable=False),
         # The courier's own speed, and how many parcels or passengers they carry at once. Null: as for the vehicle.
         pa.field("speed_mps", pa.float64()),

@@ -59,6 +59,7 @@ def place(
     parcels: Annotated[str, _option("Number of parcels.", "NUMBER", "1")] = "",
     cash: Annotated[str, _option("Cash to collect at the drop-off, such as 12.50.", "AMOUNT")] = "",
     proof: Annotated[str, _option("Proof of delivery: code, photo or signature.")] = "",
+    goods: Annotated[str, _option("meal, express (ready and urgent) or parcel (in a tour).", default="as usual")] = "",
     kind: Kind = "",
     preview: Annotated[bool, typer.Option("--preview", help="Place nothing, and show the price.")] = False,
     as_json: options.Json = False,
@@ -73,6 +74,7 @@ def place(
             spec = spec_of(cells, finding.value_of(types_pb.JobKind, "--kind", kind) or usual_kind(policy), setting)
         except InvalidField as error:
             fail(f"{_option_name(error.field)}: {error.description}", USAGE)
+        spec.goods = finding.value_of(types_pb.Goods, "--goods", goods)
         spec.stops.extend(job_pb.Stop(place=place_of(text, "--stop")) for text in stop or ())
         if not pickup:
             spec.pickup.CopyFrom(caller.profile(client).place)

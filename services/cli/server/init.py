@@ -20,7 +20,7 @@ from babel.localtime import get_localzone
 from babel.numbers import get_territory_currencies
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.messages import value_name
+from dispatcher.core.messages import named_value, value_name
 from dispatcher.core.money import DIGITS, digits_of
 from dispatcher.core.time_zones import similar_zone, time_zone
 from dispatcher.market.travel.speeds import PROFILES
@@ -46,7 +46,8 @@ QUESTIONS = {
     "currency": "Currency",
     "tax": "Tax that your prices include, in percent",
     "kind": "Kind of jobs: delivery or rides",
-    "vehicles": "Vehicles, with commas: foot, bicycle, motorcycle, car, van",
+    "goods": "What you mostly deliver: meals (cooked to order), express (ready and urgent) or parcels (in tours)",
+    "vehicles": "Vehicles, with commas: foot, bicycle, cargo_bike, motorcycle, car, van",
     "price": "What a client pays for each job, with tax",
     "price_per_km": "What a client also pays for each km",
     "pay": "What a courier gets for each job",
@@ -55,7 +56,7 @@ QUESTIONS = {
     "centre": "Where the map opens without an extract: latitude,longitude",
 }
 # The options that a command without questions may leave out, with the values that then apply. Empty: the suggestion.
-OPTIONAL = {"price_per_km": "0", "pay_per_km": "0", "extract": "", "centre": ""}
+OPTIONAL = {"goods": "", "price_per_km": "0", "pay_per_km": "0", "extract": "", "centre": ""}
 # Only currencies of about the euro's value get a suggested price.
 USUAL_PRICES = dict.fromkeys(("EUR", "USD", "GBP", "CHF", "CAD", "AUD", "NZD", "SGD"), "6.00")
 # The suggested price of a km as a share of that of a job, and the suggested pay as a share of the price without tax.
@@ -78,6 +79,7 @@ def init(
     currency: Annotated[str | None, _option("currency")] = None,
     tax: Annotated[str | None, _option("tax")] = None,
     kind: Annotated[str | None, _option("kind")] = None,
+    goods: Annotated[str | None, _option("goods", "express")] = None,
     vehicles: Annotated[str | None, _option("vehicles")] = None,
     price: Annotated[str | None, _option("price")] = None,
     price_per_km: Annotated[str | None, _option("price_per_km", "0")] = None,
@@ -92,7 +94,7 @@ def init(
     The command asks for what the options leave open. It asks nothing if they give the city, time zone, currency, tax,
     kind, vehicles, price and pay. You can download an extract from https://extract.bbbike.org.
     """
-    values = (city, zone, currency, tax, kind, vehicles, price, price_per_km, pay, pay_per_km, extract, centre)
+    values = (city, zone, currency, tax, kind, goods, vehicles, price, price_per_km, pay, pay_per_km, extract, centre)
     interview = Interview(dict(zip(QUESTIONS, values, strict=True)))
     with reported():
         existing = [path for path in (folder / FILE, folder / POLICY_FILE, folder_of(folder / ROADS)) if path.exists()]
@@ -170,7 +172,9 @@ def _choose(interview: Interview, folder: Path) -> Choices:
     currency = ask("currency", _currency, next(iter(get_territory_currencies(country)), None))
     tax = ask("tax", partial(_scaled, digits=2, least=0, most=10_000), "0")
     kind = ask("kind", _kind, "delivery")
-    vehicles = ask("vehicles", partial(_vehicles, kind), "bicycle" if kind == "delivery" else "car")
+    goods = ask("goods", _goods, "express") if kind == "delivery" else types_pb.GOODS_UNSPECIFIED
+    bike = "cargo_bike" if goods == types_pb.GOODS_PARCEL else "bicycle"
+    vehicles = ask("vehicles", partial(_vehicles, kind), bike if kind == "delivery" else "car")
     digits = digits_of(currency)
     amount = partial(_scaled, digits=digits, least=0, most=LARGEST)
     pay_share = PAY_SHARE / (1 + tax / 10_000)
@@ -184,7 +188,9 @@ def _choose(interview: Interview, folder: Path) -> Choices:
     pay_per_km = ask("pay_per_km", amount, suggested(price_per_km * pay_share))
     has_map = ask("extract", partial(_prepare_map, folder, vehicles), "")
     centre = "" if has_map else ask("centre", _centre, centre)
-    return Choices(city, zone, currency, tax, kind, vehicles, price, price_per_km, pay, pay_per_km, has_map, centre)
+    return Choices(
+        city, zone, currency, tax, kind, vehicles, price, price_per_km, pay, pay_per_km, has_map, centre, goods
+    )
 
 
 def _local_zone() -> str | None:
@@ -232,9 +238,15 @@ def _kind(text: str) -> Kind:
     return "rides" if text.lower().startswith("ride") else "delivery"
 
 
+def _goods(text: str) -> types_pb.Goods:
+    if not (found := re.fullmatch("(meal|express|parcel)s?", text.lower())):
+        raise ValueError("must be meals, express or parcels")
+    return named_value(types_pb.Goods, found[1])
+
+
 def _vehicles(kind: Kind, text: str) -> list[types_pb.VehicleType]:
     known = {value_name(types_pb.VehicleType, vehicle): vehicle for vehicle in market_folder.capacities_of(kind)}
-    names = dict.fromkeys(text.lower().replace(",", " ").split())
+    names = dict.fromkeys(re.sub("cargo[ -]", "cargo_", text.lower()).replace(",", " ").split())
     if not names or names.keys() - known:
         raise ValueError(f"must be one or more of {', '.join(known)}")
     return [known[name] for name in names]

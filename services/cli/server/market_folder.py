@@ -40,6 +40,7 @@ class Choices:
     pay_per_km: int
     has_map: bool
     centre: str
+    goods: types_pb.Goods
 
     @property
     def market_id(self) -> str:
@@ -109,8 +110,8 @@ time_zone = "{time_zone}"
 currency_code = "{currency}"
 tax_basis_points = {tax}  # {tax_percent:g} %, included in prices
 
-# No surge, and no figures from New York.{removed_text}
-remove = ["surge", "work", "sources"{removed}]
+# No surge, and no figures from New York.
+remove = ["surge", "work", "sources"]
 
 # What a client pays, and what a courier gets. You can add per_minute, per_stop, minimum and waiting_per_minute.
 fares = [{{ kind = "{job_kind}", base = {price}, per_km = {price_per_km} }}]
@@ -159,7 +160,7 @@ backoff.most = "600s"
 position_limit = "1800s"  # a courier with an older position gets no offers
 silence_limit = "7200s"  # a courier who is silent for longer goes offline
 
-# If a phone is silent after a pickup, the desk asks you to act. Later, the job ends as failed.
+{goods}# If a phone is silent after a pickup, the desk asks you to act. Later, the job ends as failed.
 [jobs.lost_contact]
 task_after = "2700s"
 end_after = "28800s"
@@ -170,12 +171,17 @@ open_jobs = 1000
 open_quotes = 1000
 trusted_jobs = 1000
 """
+GOODS = """\
+# What an order carries, unless it or its client says otherwise: GOODS_MEAL (cooked to order, and urgent),
+# GOODS_EXPRESS (ready and urgent) or GOODS_PARCEL (ready, and delivered in a tour by its deadline).
+[jobs]
+goods = "{}"
+
+"""
 # What differs between the kinds of markets.
 OF_KIND: dict[Kind, dict[str, object]] = {
     "delivery": {
         "job_kind": "JOB_KIND_DELIVERY",
-        "removed": ', "jobs.estimates.preparation"',
-        "removed_text": " Goods are ready at once, unless the order names a time.",
         "answer_s": 120,
         "matching": """\
 [matching]
@@ -188,8 +194,6 @@ allowance = "7200s\"""",
     },
     "rides": {
         "job_kind": "JOB_KIND_RIDE",
-        "removed": "",
-        "removed_text": "",
         "answer_s": 60,
         "matching": '[matching]\nmax_reach = "1800s"  # the longest drive to a pickup',
     },
@@ -220,6 +224,7 @@ def policy_text(choices: Choices) -> str:
         pay_per_km=choices.pay_per_km,
         most_expense=min(EXPENSE_JOBS * usual, LARGEST),
         most_money=min(MONEY_JOBS * usual, LARGEST),
+        goods=GOODS.format(types_pb.Goods.Name(choices.goods)) if choices.goods else "",
         capacities="\n".join(_capacity_row(choices.kind, vehicle) for vehicle in choices.vehicles),
     )
 

@@ -111,6 +111,10 @@ def items_of(market: Market, request: pb.InterveneRequest) -> list[str]:
     }
     if sum(is_set.values()) != 1:
         raise InvalidField("job_ids", "set exactly one of job_ids, selection and courier_ids")
+    if request.as_tour:
+        if request.kind != transparency_pb.INTERVENTION_KIND_ASSIGN_JOB or not request.job_ids:
+            raise InvalidField("as_tour", "is only for INTERVENTION_KIND_ASSIGN_JOB with job_ids")
+        return request.job_ids[:1]  # one command decides about all of them
     if is_set["courier_ids"]:
         if not about_couriers:
             raise InvalidField("courier_ids", "is not for this kind: set job_ids or selection")

@@ -84,19 +84,21 @@ class Board:
     def _of(self, market: Market, done: list[job_pb.Job]) -> pb.WatchBoardResponse:
         self._live.refresh()
         rows, online = self._live.known_rows(), queries.online_couriers(market)
-        board = pb.WatchBoardResponse(couriers_online=online.size)
+        board = pb.WatchBoardResponse(couriers_online=online.size, tours=queries.planned_tours(market, self._size))
         for kind, numbers in groups_of(rows, self._served.clock.now()):
             job_ids = [self._live.ids[number] for number in numbers[: self._size].tolist()]
             board.groups.add(kind=kind, job_ids=job_ids, count=numbers.size)
         board.couriers.extend(self._listed(name) for name in queries.courier_ids(market, np.sort(online)[: self._size]))
         named = [job_id for group in board.groups for job_id in group.job_ids]
         named += [job_id for one in board.couriers for job_id in one.courier.job_ids]
+        named += [job_id for tour in board.tours for job_id in tour.job_ids]
         jobs = {job_id: job for job_id in named if (job := queries.jobs(market).get(job_id))}
         done = [job for job in done if job.job_id not in jobs]  # an operator can bring an expired job back
         board.groups.add(kind=pb.JOB_GROUP_KIND_DONE, job_ids=[job.job_id for job in done], count=len(done))
         board.jobs.extend(map(_summary, (*jobs.values(), *done)))
         self._couriers.add_to(board.jobs, with_position=False, as_planned=True)
         people = {one.courier.courier_id for one in board.couriers} | {job.courier_id for job in board.jobs}
+        people |= {tour.courier_id for tour in board.tours}
         for person_id in sorted(people & queries.profiles(market).keys()):
             board.profiles.add(person_id=person_id, display_name=queries.profile(market, person_id).display_name)
         return board

@@ -44,7 +44,10 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_files_are_valid_for_any_city_currency_and_prices(
     city: str, currency: str, kind: Kind, amounts: tuple[int, int, int, int]
 ) -> None:
-    choices = Choices(city, "Asia/Tokyo", currency, 0, kind, [*capacities_of(kind)], *amounts, False, "35.65,139.74")
+    goods = types_pb.GOODS_MEAL if kind == "delivery" else types_pb.GOODS_UNSPECIFIED
+    choices = Choices(
+        city, "Asia/Tokyo", currency, 0, kind, [*capacities_of(kind)], *amounts, False, "35.65,139.74", goods
+    )
     written = policy.parse(policy_text(choices), "policy.toml")
     (fare,), (pay,) = written.fares, written.pays
     assert (fare.base, fare.per_km, pay.base, pay.per_km) == amounts
@@ -68,6 +71,25 @@ def test_it_suggests_what_suits_the_city_and_asks_again_after_a_bad_reply(tmp_pa
     assert (found.map_centre, found.roads) == ("35.65,139.73", None)
 
 
+@pytest.mark.parametrize(
+    ("options", "goods"), [((), types_pb.GOODS_EXPRESS), (("--goods", "meals"), types_pb.GOODS_MEAL)]
+)
+def test_the_policy_names_the_goods_and_can_estimate_meals(
+    tmp_path: Path, options: tuple[str, ...], goods: int
+) -> None:
+    assert gig("init", tmp_path, *OPTIONS, "--vehicles", "cargo bike, van", *options).exit_code == 0
+    jobs = policy.load(str(tmp_path / "policy.toml")).jobs
+    assert (jobs.goods, jobs.estimates.HasField("preparation")) == (goods, True)
+
+
+@pytest.mark.usefixtures("terminal")
+def test_it_asks_for_the_goods_and_suggests_cargo_bikes_for_parcels(tmp_path: Path) -> None:
+    assert gig("init", tmp_path, *OPTIONS[:10], replies="parcels" + "\n" * 8).exit_code == 0
+    written = policy.load(str(tmp_path / "policy.toml"))
+    assert written.jobs.goods == types_pb.GOODS_PARCEL
+    assert [row.vehicle_type for row in written.capacities] == [types_pb.VEHICLE_TYPE_CARGO_BIKE]
+
+
 async def test_without_an_extract_the_map_opens_in_the_time_zone(tmp_path: Path) -> None:
     assert gig("init", tmp_path, *OPTIONS, "--time-zone", "America/Sao_Paulo").exit_code == 0
     response = await base_maps(resolve({}, tmp_path / "gig.toml")).describe("gridley", None)
@@ -83,6 +105,7 @@ async def test_without_an_extract_the_map_opens_in_the_time_zone(tmp_path: Path)
         ((*OPTIONS, "--currency", "euro"), "--currency: must be a code of ISO 4217"),
         ((*OPTIONS, "--time-zone", "berlin"), "--time-zone: must be an IANA time zone, for example Europe/Berlin"),
         ((*OPTIONS, "--pay", "4.505"), "--pay: must be a number from 0.00"),
+        ((*OPTIONS, "--goods", "fish"), "--goods: must be meals, express or parcels"),
         ((*OPTIONS, "--centre", "91,0"), "--centre: must be latitude,longitude"),
         ((*OPTIONS, "--extract", "/no/map.osm"), "--extract: there is no file /no/map.osm"),
         ((*OPTIONS, "--extract", "~Downloads/map.osm"), "--extract: there is no file ~Downloads/map.osm"),

@@ -25,6 +25,7 @@ VEHICLES = {
     "van": types_pb.VEHICLE_TYPE_VAN,
     "motorcycle": types_pb.VEHICLE_TYPE_MOTORCYCLE,
     "bicycle": types_pb.VEHICLE_TYPE_BICYCLE,
+    "cargo_bike": types_pb.VEHICLE_TYPE_CARGO_BIKE,
     "foot": types_pb.VEHICLE_TYPE_FOOT,
 }
 

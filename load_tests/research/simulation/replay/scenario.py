@@ -11,6 +11,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.core.times import SECOND, duration
 from dispatcher.policy import checked
+from dispatcher.policy.defaults import by_vehicle
 from geo.travel.models import Planar, StraightLine, TravelTime
 from geo.travel.roads.table import RoadTable
 from gig.v1 import policy_pb2 as policy_pb
@@ -111,8 +112,7 @@ def prepare_scenario(
 
 def usual_capacity(policy: policy_pb.Policy, vehicle: types_pb.VehicleType) -> types_pb.Load:
     """Return the capacity that a policy gives a vehicle; an empty load if it gives none."""
-    rows = (row.capacity for row in policy.capacities if row.vehicle_type == vehicle)
-    return next(rows, types_pb.Load())
+    return by_vehicle(policy.capacities).get(vehicle, policy_pb.VehicleCapacity()).capacity
 
 
 def seats_of(policy: policy_pb.Policy, vehicle: types_pb.VehicleType) -> int:

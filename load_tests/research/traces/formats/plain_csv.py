@@ -99,10 +99,11 @@ NEEDED = ("request_time", *PLACES)
 SHIFT_COLUMNS = ("courier_id", "online_time", "offline_time", "latitude", "longitude")
 LAYOUT_ADVICE = ": set time_zone and time_format in NAME.layout.toml"
 KINDS = ("ride", "delivery")
-VEHICLES = ("car", "van", "motorcycle", "bicycle", "foot")
+VEHICLES = ("car", "van", "motorcycle", "bicycle", "cargo_bike", "foot")
 OTHER_VEHICLES = {
     **dict.fromkeys(("scooter", "moped", "motorbike", "motor scooter", "motorscooter"), "motorcycle"),
-    **dict.fromkeys(("bike", "cycle", "e-bike", "ebike", "cargo bike", "cargobike"), "bicycle"),
+    **dict.fromkeys(("bike", "cycle", "e-bike", "ebike"), "bicycle"),
+    **dict.fromkeys(("cargo bike", "cargo-bike", "cargobike"), "cargo_bike"),
     **dict.fromkeys(("walk", "walker", "walking", "pedestrian", "on foot"), "foot"),
     **dict.fromkeys(("auto", "automobile", "sedan", "taxi", "suv"), "car"),
     **dict.fromkeys(("truck", "minivan", "minibus"), "van"),

@@ -1,0 +1,50 @@
+"""What a courier's vehicle carries: by the policy, or by their profile."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.messages import copied
+from dispatcher.market import queries
+from dispatcher.market.travel.speeds import pace_of
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.types_pb2 import VEHICLE_TYPE_BICYCLE as BICYCLE
+from gig.v1.types_pb2 import VEHICLE_TYPE_CARGO_BIKE as CARGO_BIKE
+from gig.v1.types_pb2 import VEHICLE_TYPE_VAN as VAN
+from tests.support.kit import Bench
+
+
+def in_a_shift(bench: Bench, vehicle: int, **profile: object) -> tuple[int, int]:
+    """Return the parcels and grams that the courier can carry in a new shift."""
+    bench.online(vehicle_type=vehicle, **profile)
+    capacity = queries.courier(bench.market, "bo").profile.capacity
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
+    return capacity.parcels, capacity.weight_grams
+
+
+def test_a_couriers_own_capacity_lasts_across_shifts_for_its_vehicle() -> None:
+    bench = Bench()
+
+    def set_own(vehicle: int, **load: int) -> None:
+        bench.do(Command(SetProfileRequest(person_id="bo", capacity={"vehicle_type": vehicle, "capacity": load})))
+
+    set_own(CARGO_BIKE, parcels=40)
+    set_own(VAN, weight_grams=500_000)
+    assert in_a_shift(bench, CARGO_BIKE) == (40, 100_000)
+    assert in_a_shift(bench, BICYCLE) == (2, 15_000)
+    assert in_a_shift(bench, CARGO_BIKE, capacity={"parcels": 3}) == (3, 0)
+    assert in_a_shift(bench, CARGO_BIKE) == (40, 100_000)
+    set_own(CARGO_BIKE)
+    assert in_a_shift(bench, CARGO_BIKE) == (25, 100_000)
+    assert in_a_shift(bench, VAN) == (60, 500_000)
+
+
+def test_a_policy_without_the_cargo_bike_takes_it_for_a_bicycle() -> None:
+    stored = copied(policy.load("plain"))
+    stored.capacities.remove(next(row for row in stored.capacities if row.vehicle_type == CARGO_BIKE))
+    bench = Bench(stored)
+    bicycle, cargo_bike = (
+        (in_a_shift(bench, vehicle), pace_of(bench.market.state, "bo", bench.now)) for vehicle in (BICYCLE, CARGO_BIKE)
+    )
+    assert cargo_bike == bicycle
