@@ -95,10 +95,10 @@ class Desk:
 
 
 @asynccontextmanager
-async def running_desk(*flags: str) -> AsyncIterator[Desk]:
+async def running_desk(*flags: str, policy: str = POLICY) -> AsyncIterator[Desk]:
     """Start a server without couriers and jobs. ``flags``: more settings."""
     folder, port = data_directory(), free_port()
-    (folder / "desk.toml").write_text(POLICY, "utf-8")
+    (folder / "desk.toml").write_text(policy, "utf-8")
     (folder / "zones.geojson").write_text(ZONES, "utf-8")
     process = ServerProcess(
         *UNLIMITED,

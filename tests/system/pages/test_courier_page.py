@@ -338,7 +338,7 @@ async def test_pickups_at_one_place_are_one_visit_also_without_a_network(shift: 
     await phone.stop.get_by_label(f"#{jobs[2].number} · B-3").uncheck()
     await phone.arrive()
     await check_accessible(phone.page)
-    await phone.tap(phone.button("Picked up"))
+    await phone.tap(phone.button("Picked up 2 of 4"))
     await expect(phone.stop.get_by_role("checkbox")).to_have_count(2)
     await phone.button("Picked up").tap()
     await phone.page.get_by_role("dialog").get_by_label("Code").fill(jobs[3].stops[0].code)

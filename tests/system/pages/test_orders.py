@@ -16,6 +16,7 @@ from playwright.async_api import Browser, Page, Route, expect
 
 from geo.travel.models import Profile
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.offer_pb2 import Offer
 from gig.v1.operations_lists_pb2 import JobFilter
@@ -89,6 +90,7 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await page.locator(".order canvas").click(position={"x": 330, "y": 330})
     await expect(page.get_by_role("combobox", name="Drop-off")).to_have_value(re.compile("Aldosa"))
     await page.get_by_label("Phone", exact=True).fill("+376 (0) 123-456")
+    await page.get_by_label("Goods").select_option(label="Express: ready and urgent")
     await page.get_by_text("Reference, cash and proof").click()
     await page.get_by_label("Cash to collect").fill("999999")
     await page.keyboard.press("Tab")
@@ -109,6 +111,7 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await expect(page.get_by_label("Tracking link")).to_have_value(re.compile("/track"))
     (job,) = await visit.jobs("bakery")
     assert (job.stops[-1].collect_minor_units, job.stops[-1].details.phone) == (1250, "+376 (0) 123-456")
+    assert job.goods == types_pb.GOODS_EXPRESS
     assert price == f"${job.fare.total.minor_units / 100:.2f}"
     assert (await visit.operator.profile("bakery")).place.label == job.stops[0].place.label == "Mill Rd 99, Aldosa"
     assert (job.stops[0].place.approximate, job.stops[-1].place.approximate) == (True, False)

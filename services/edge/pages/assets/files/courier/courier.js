@@ -1,4 +1,5 @@
 // The courier's page for the phone: start it, also without a network, and draw what the courier has to do next.
+
 import * as device from "/assets/courier/device.js";
 import { missedCard } from "/assets/courier/follow_ups.js";
 import {
@@ -14,8 +15,9 @@ import {
 } from "/assets/courier/offers.js";
 import * as outbox from "/assets/courier/outbox.js";
 import * as shift from "/assets/courier/shift.js";
-import { laterVisit, visitCard, visitControls, visitsOf, wrongCodeCard } from "/assets/courier/stops.js";
+import { endLabel, laterVisit, visitCard, visitControls, visitsOf, wrongCodeCard } from "/assets/courier/stops.js";
 import { inMarket, marketInAddress } from "/assets/shared/calls.js";
+import { openCapacity } from "/assets/shared/capacity.js";
 import { $, attempting, button, el, icon, iconButton, showItems } from "/assets/shared/elements.js";
 import { capital, epoch, moment, timestamp, vehicleName } from "/assets/shared/formats.js";
 import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
@@ -89,6 +91,7 @@ function startCard() {
       el("legend", {}, gettext("Your vehicle")),
       el("div", { class: "halves" }, ...state.policy.vehicles.map(option)),
     ),
+    button(gettext("Capacity"), () => openCapacity(shift.courierId, vehicle()), { icon: "box" }),
   );
 }
 
@@ -218,7 +221,8 @@ function controls(question, next, isOnline) {
         .map(({ key, hasArrived, isLast, proof, cash, end, details }) =>
           JSON.stringify([key, hasArrived, isLast, proof, cash, end, details]),
         )
-        .sort(),
+        .sort()
+        .concat(endLabel(next)),
       () => visitControls(next, problem),
     ];
   if (question && question.id !== askedEnRoute) return [question.id, () => answers(question.subject, problem)];
@@ -332,6 +336,7 @@ async function open(courierId) {
   });
   await shift.load(courierId, draw);
   draw();
+  $("now").addEventListener("change", draw); // the button counts the ticked jobs
   setInterval(tick, 1000);
   document.addEventListener("visibilitychange", () => {
     draw();

@@ -111,6 +111,38 @@ function offeredJob(job, isAlone, plan = []) {
   );
 }
 
+/** Create the summary of a tour: its shop, and all its doors as one step. */
+function offeredTour({ jobs, plan, tourDistanceMetres }) {
+  const times = plan
+    .filter((stop) => jobs.some(({ jobId }) => jobId === stop.jobId))
+    .map((stop) => epoch(stop.expectedTime));
+  const inOrder = (read) =>
+    jobs
+      .map(read)
+      .filter(Boolean)
+      .sort((a, b) => epoch(a) - epoch(b));
+  const ready = inOrder((job) => job.pickupAfter).at(-1);
+  const [due] = inOrder((job) => job.promiseTime);
+  const areas = new Set(jobs.map((job) => job.destinationArea).filter((area) => area && !CELL.test(area)));
+  const cash = jobs.flatMap((job) => job.cash ?? []).map(({ amount }) => amount);
+  const minorUnits = cash.reduce((sum, amount) => sum + Number(amount.minorUnits ?? 0), 0);
+  return el(
+    "ol",
+    { class: "steps" },
+    step(
+      [...new Set(jobs.map((job) => placeName(job.pickup)))].join(" → "),
+      ready && epoch(ready) > now() && gettext("ready at {time}", { time: shortTime(ready) }),
+    ),
+    step(
+      `${distance(Number(tourDistanceMetres))} · ${minutes(times.at(-1) - times[0])}`,
+      gettext("from the pickup to the last door"),
+      [...areas].join(", "),
+      due && gettext("first deadline at {time}", { time: shortTime(due) }),
+      minorUnits && gettext("collect {amount}", { amount: moneyOf({ ...cash[0], minorUnits }) }),
+    ),
+  );
+}
+
 const question = (title, until, amount, ...content) =>
   el(
     "section",
@@ -130,9 +162,12 @@ function answersInCard(subject) {
 }
 
 /** ``hasAnswers``: the card has its own buttons. */
-export function offerCard({ offerId, jobs, pay, plan, expireTime, pickupDistanceMetres, pickupDuration }, hasAnswers) {
+export function offerCard(offer, hasAnswers) {
+  const { offerId, jobs, pay, plan, expireTime, pickupDistanceMetres, pickupDuration } = offer;
+  const isTour = Boolean(offer.tourDistanceMetres);
+  const count = jobs.reduce((sum, { load }) => sum + (load?.parcels ?? 1), 0);
   return question(
-    ngettext("New job", "{count} new jobs", jobs.length),
+    isTour ? gettext("Tour with {count} parcels", { count }) : ngettext("New job", "{count} new jobs", jobs.length),
     expireTime,
     moneyOf(pay),
     ...(hasAnswers ? answersInCard({ offerId }) : []),
@@ -140,7 +175,7 @@ export function offerCard({ offerId, jobs, pay, plan, expireTime, pickupDistance
       [gettext("To the pickup"), leg(pickupDistanceMetres, pickupDuration)],
       [gettext("All stops done at"), shortTime(plan?.at(-1).expectedTime)],
     ]),
-    ...jobs.map((job) => offeredJob(job, jobs.length === 1, plan)),
+    ...(isTour ? [offeredTour(offer)] : jobs.map((job) => offeredJob(job, jobs.length === 1, plan))),
     el("p", { class: "quiet" }, el("span", { "data-offer": offerId }), " ", gettext("Declining costs you nothing.")),
   );
 }

@@ -39,7 +39,7 @@ export const state = {
 };
 /** `isAway`: the last attempt to reach the server has failed. `isElsewhere`: another phone or window has taken over. */
 export const link = { isAway: false, hasStream: false, isElsewhere: false };
-let courierId;
+export let courierId;
 let changed;
 let isConnected = false;
 let closeStream = () => {};

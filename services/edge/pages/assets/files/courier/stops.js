@@ -120,12 +120,24 @@ export async function finish(stop, proof) {
   await reportStep([stop], stop.end, ending(stop), stop.proof === CODE ? { code: proof } : {});
 }
 
+const tickedOf = (visit) => visit.filter(({ key }) => visit.length === 1 || !notReady.has(key));
+const isPlain = ({ proof, cash }) => !proof && !cash;
+
+/** Return the text of the button that ends a visit. It says how many pickups one tap reports. */
+export function endLabel(visit) {
+  const count = tickedOf(visit).filter(isPlain).length;
+  if (visit.length === 1 || !count) return visit[0].end[1];
+  return count === visit.length
+    ? gettext("Picked up all {count}", { count })
+    : gettext("Picked up {count} of {total}", { count, total: visit.length });
+}
+
 /**
  * Report the end of the ticked stops that need no proof and no cash. If there are none, ask for those of the first one.
  */
 async function askToFinish(visit) {
-  const ticked = visit.filter(({ key }) => visit.length === 1 || !notReady.has(key));
-  const plain = ticked.filter(({ proof, cash }) => !proof && !cash);
+  const ticked = tickedOf(visit);
+  const plain = ticked.filter(isPlain);
   const [stop] = ticked;
   if (!stop) throw new Error(gettext("Tick the jobs that you have picked up."));
   if (plain.length) await reportStep(plain, stop.end, ending(stop));
@@ -262,10 +274,10 @@ export function visitControls(visit, problem) {
     button(gettext("Problem"), () => (visit.length > 1 ? askForFailedJob(visit) : askForFailure(stop)), {
       class: "large",
     }),
-    button((ahead.length ? ARRIVAL : stop.end)[1], next, {
+    button(ahead.length ? ARRIVAL[1] : endLabel(visit), next, {
       id: "next-step",
       class: "large primary",
-      icon: ahead.length ? "pin" : "check",
+      icon: ahead.length ? "pin" : visit.length === 1 && "check",
     }),
   );
 }
@@ -313,7 +325,12 @@ export function visitCard(visit) {
       .filter(([name, value], index) => value && !facts[index][1] && name !== gettext("Reference"))
       .map((fact) => fact.join(": "));
     const onchange = ({ target }) => (target.checked ? notReady.delete(one.key) : notReady.add(one.key));
-    const notes = [...(goodsOf(one) ?? []), ...own, !instructions && one.details?.instructions];
+    const notes = [
+      stopName(one.job.stops.at(-1)).address,
+      ...(goodsOf(one) ?? []),
+      ...own,
+      !instructions && one.details?.instructions,
+    ];
     const about = el(
       "span",
       {},

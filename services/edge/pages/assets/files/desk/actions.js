@@ -154,6 +154,7 @@ const JOB_ACTIONS = {
     reasons: [gettext("It came too late"), gettext("The goods were damaged")],
   },
 };
+const TOUR_ACTIONS = { ASSIGN_JOB: { ...CHOICES_OF_COURIER.ASSIGN_JOB, name: gettext("Give the tour to a courier") } };
 const ADMIT_COURIER = {
   name: gettext("Admit"),
   method: "AdmitCourier",
@@ -231,7 +232,8 @@ const ZONE_ACTIONS = {
 };
 
 /** Return the actions for a subject, and the fields that name it in a batch and in a single call. */
-function actionsOf({ jobs, courier, couriers, zone, client, account }) {
+function actionsOf({ tour, jobs, courier, couriers, zone, client, account }) {
+  if (tour) return [TOUR_ACTIONS, { jobIds: tour.jobIds, asTour: true }];
   if (jobs) return [JOB_ACTIONS, { jobIds: jobs.map(({ jobId }) => jobId) }];
   if (couriers) return [GROUP_ACTIONS, { courierIds: couriers }];
   if (client) return [CLIENT_ACTIONS, {}, { clientId: client }];
@@ -255,8 +257,8 @@ function possibleActions(about, only = null) {
 /**
  * Return the buttons for a subject.
  *
- * ``about``: its `title`, and {jobs}, {courier, admission}, {couriers}, {client, status}, {account} or {zone, pause,
- * waiting}.
+ * ``about``: its `title`, and {jobs}, {tour, jobs}, {courier, admission}, {couriers}, {client, status}, {account} or
+ * {zone, pause, waiting}.
  */
 export const actionButtons = (about) =>
   possibleActions(about).map(({ kind, name, open }) =>

@@ -2,7 +2,7 @@
 // /?job=main-4x1.
 import { el } from "/assets/shared/elements.js";
 
-const KINDS = ["tab", "job", "jobs", "courier", "couriers", "client", "account", "zone", "review"];
+const KINDS = ["tab", "job", "jobs", "tour", "courier", "couriers", "client", "account", "zone", "review"];
 const listeners = [];
 
 /** Return {kind, id} of what the address names, or null. */

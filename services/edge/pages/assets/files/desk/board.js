@@ -12,6 +12,7 @@ const MOST = 500;
  */
 export const board = {
   groups: [],
+  tours: [],
   couriers: [],
   couriersOnline: 0,
   jobs: new Map(),
@@ -52,6 +53,9 @@ export const shortName = (stop) =>
     : stopName(stop).address;
 export const numberOf = (job) => (job.number ? `#${job.number}` : job.jobId);
 
+/** Return the planned tour that has a job. A tour has no id of its own, because each round plans it anew. */
+export const tourWith = (jobId) => board.tours.find(({ jobIds }) => jobIds.includes(jobId));
+
 /** Run ``changed()`` whenever the board changes. */
 export const onBoard = (changed) => {
   listeners.push(changed);
@@ -70,7 +74,7 @@ export function setNeeds(needs) {
 async function watch(signal) {
   while (!signal.aborted) {
     try {
-      for await (const { groups, couriers = [], couriersOnline = 0, jobs = [], profiles = [] } of stream(
+      for await (const { groups, tours = [], couriers = [], couriersOnline = 0, jobs = [], profiles = [] } of stream(
         "OperationsService/WatchBoard",
         { pageSize: board.size },
         signal,
@@ -79,6 +83,7 @@ async function watch(signal) {
         learnNames(profiles);
         Object.assign(board, {
           groups,
+          tours,
           couriers,
           couriersOnline,
           jobs: new Map(jobs.map((job) => [job.jobId, job])),

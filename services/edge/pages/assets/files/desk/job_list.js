@@ -3,7 +3,7 @@ import { chosenId, linkTo, onChoice } from "/assets/desk/address.js";
 import { describeNeed } from "/assets/desk/attention.js";
 import { board, clientOf, nameOf, numberOf, onBoard, shortName, showMore } from "/assets/desk/board.js";
 import { $, badge, el, icon, showItems } from "/assets/shared/elements.js";
-import { epoch, jobState, moment, number, shortTime } from "/assets/shared/formats.js";
+import { distance, epoch, jobState, moment, number, shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 import { BETWEEN, dropoffOf, missedStops, routeOf, stopFailure } from "/assets/shared/stops.js";
@@ -11,6 +11,7 @@ import { BETWEEN, dropoffOf, missedStops, routeOf, stopFailure } from "/assets/s
 const TITLES = {
   ATTENTION: gettext("Needs attention"),
   LATE: gettext("Late"),
+  TOURS: gettext("Planned tours"),
   WAITING: gettext("Waiting"),
   OFFERED: gettext("Offered"),
   EN_ROUTE: gettext("En route"),
@@ -153,7 +154,28 @@ const togetherRow = ({ kind, ids, name }) =>
     linkTo(kind, ids.join(","), gettext("Act on all {count}: {problem}", { count: ids.length, problem: name })),
   );
 
+/** Return what the row of a planned tour shows. */
+export const tourItem = ({ courierId, jobIds, distanceMetres = 0 }) => ({
+  id: jobIds.toSorted()[0],
+  shop: shortName(board.jobs.get(jobIds[0]).stops[0]),
+  size: `${ngettext("{count} job", "{count} jobs", jobIds.length)} · ${distance(Number(distanceMetres))}`,
+  courier: nameOf(courierId),
+  isChosen: jobIds.includes(chosenId("tour")),
+});
+
+function tourRow({ id, shop, size, courier, isChosen }) {
+  const link = linkTo(
+    "tour",
+    id,
+    el("span", { class: "line" }, el("strong", { class: "cut" }, shop), el("span", { class: "quiet" }, size)),
+    el("span", { class: "line" }, el("span", { class: "cut carrier" }, icon("person"), courier)),
+  );
+  link.ariaCurrent = isChosen ? "true" : null;
+  return el("li", {}, link);
+}
+
 function drawRow(item) {
+  if (item.size) return tourRow(item);
   if (item.more) return el("li", { class: "more" }, showMore());
   if (item.ids) return togetherRow(item);
   return item.number ? jobRow(item) : needRow(item);
@@ -221,6 +243,7 @@ function draw() {
   const [needs, together] = needItems();
   const listed = new Set(needs.map(({ id }) => id));
   showGroup("ATTENTION", [...needs, ...together], number(needs.length));
+  showGroup("TOURS", board.tours.map(tourItem), number(board.tours.length));
   for (const group of board.groups) drawGroup(group, listed);
   empty.hidden = Object.values(groups).some(({ box }) => !box.hidden);
 }
@@ -228,9 +251,9 @@ function draw() {
 export function startJobList() {
   $("groups").append(...Object.values(groups).map(({ box }) => box), empty);
   $("counts").append(
-    ...Object.values(groups)
-      .slice(1)
-      .map(({ jump }) => jump),
+    ...Object.keys(groups)
+      .filter((kind) => !["ATTENTION", "TOURS"].includes(kind))
+      .map((kind) => groups[kind].jump),
   );
   onBoard(draw);
   onChoice(() => {

@@ -1,9 +1,10 @@
 // The panel about a job: its stops, its courier and why, the best candidates, its money and its history.
+
 import { actionButtons, giveJob, hasCandidates } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
 import { describeNeed } from "/assets/desk/attention.js";
-import { board, clientOf, learnNames, loadNames, nameOf, numberOf } from "/assets/desk/board.js";
-import { jobItem, jobRow } from "/assets/desk/job_list.js";
+import { board, clientOf, learnNames, loadNames, nameOf, numberOf, tourWith } from "/assets/desk/board.js";
+import { jobItem, jobRow, tourItem } from "/assets/desk/job_list.js";
 import { historyPart, part, phoneLink } from "/assets/desk/panel.js";
 import { ask } from "/assets/shared/calls.js";
 import { explained } from "/assets/shared/decision.js";
@@ -320,5 +321,33 @@ export async function jobsPanel(ids) {
   return {
     title,
     parts: [el("div", { class: "buttons", id: "actions" }, ...actionButtons({ title, jobs })), jobRows(jobs)],
+  };
+}
+
+/** The panel of the planned tour that has a job. */
+export function tourPanel(jobId) {
+  const tour = tourWith(jobId);
+  if (!tour)
+    return {
+      title: gettext("Tour"),
+      parts: [el("p", {}, gettext("This tour has gone to a courier, or the plan has changed."))],
+    };
+  const { shop: title, size, courier } = tourItem(tour);
+  const jobs = tour.jobIds.map((id) => board.jobs.get(id));
+  return {
+    title,
+    view: { tour: jobs },
+    parts: [
+      factList([
+        [gettext("Tour"), size],
+        [gettext("Planned for"), courier],
+      ]),
+      el(
+        "div",
+        { class: "buttons", id: "actions" },
+        ...actionButtons({ title, tour, jobs, courierId: tour.courierId }),
+      ),
+      jobRows(jobs),
+    ],
   };
 }

@@ -1,5 +1,5 @@
 // The map of the desk. A small market has a pin for each job and courier, and a large one has dots.
-import { choose } from "/assets/desk/address.js";
+import { choose, chosenId } from "/assets/desk/address.js";
 import { board, courierState, initialsOf, nameOf, onBoard } from "/assets/desk/board.js";
 import { dropTarget } from "/assets/desk/courier_list.js";
 import { heatOf, showLegend } from "/assets/desk/heat.js";
@@ -23,6 +23,8 @@ const MARGIN = 56;
 const DOT = ["interpolate", ["linear"], ["zoom"], 10, 2.5, 15, 6];
 
 const placesOf = (job) => routeOf(job).map(({ place }) => place.position);
+/** The line of a planned tour: straight from its shop over the doors of its jobs. */
+const tourLine = (jobs) => jobs.flatMap((job, index) => placesOf(job).slice(index ? 1 : 0));
 const point = ([latitude, longitude], properties) => feature("Point", [longitude, latitude], properties);
 const onclick = (kind, id) => (event) => {
   event.stopPropagation();
@@ -67,6 +69,12 @@ function layers() {
       layout: { "line-join": "round", "line-cap": "round" },
       paint: { "line-color": colour("info"), "line-width": 2.5, "line-opacity": 0.55 },
     },
+    {
+      id: "tours",
+      type: "line",
+      source: "tours",
+      paint: { "line-color": colour("waiting"), "line-width": 2.5, "line-dasharray": [2, 1.5] },
+    },
     dots("jobs", colour("card"), byState, 2),
     dots("couriers", byState, colour("card"), 1),
   ];
@@ -85,9 +93,9 @@ function jobPin(job) {
   };
 }
 
-function courierPin(one, chosenId) {
+function courierPin(one, chosenCourierId) {
   const { courierId } = one.courier;
-  const chosen = courierId === chosenId ? " chosen" : "";
+  const chosen = courierId === chosenCourierId ? " chosen" : "";
   return {
     id: `courier ${courierId}`,
     position: one.livePosition.position,
@@ -194,7 +202,7 @@ class DeskMap {
         { layers: ["couriers", "jobs"] },
       )[0]?.properties;
     // A point needs no margin around its tile, in which it would be prepared twice.
-    for (const name of ["cells", "routes", "jobs", "couriers"])
+    for (const name of ["cells", "routes", "tours", "jobs", "couriers"])
       gl.addSource(name, {
         type: "geojson",
         data: collection(),
@@ -325,26 +333,27 @@ class DeskMap {
 
   #drawPins() {
     if (!this.#map) return;
-    const { job, found } = this.#isDesk ? this.#view : {};
+    const { job, found, tour } = this.#isDesk ? this.#view : {};
     const courier = job ? null : found?.courier;
-    const chosenJobs = job ? [job] : (found?.jobs ?? []);
+    const chosenJobs = job ? [job] : (tour ?? found?.jobs ?? []);
     const courierId = courier?.courierId ?? (job?.endTime ? "" : job?.courierId);
     const couriers = this.#pinnedCouriers(courierId, found);
     const others = this.#otherJobs(chosenJobs);
     this.#map.setPins([
       ...shopPins(others),
       ...others.map(jobPin),
-      ...chosenJobs.flatMap(stopPins),
+      ...chosenJobs.flatMap((one, index) => stopPins(one).slice(tour && index ? 1 : 0)),
       ...couriers.map((one) => courierPin(one, courierId)),
     ]);
-    const hasChoice = Boolean(job || courier);
+    const hasChoice = Boolean(job || courier || tour);
     $("map").classList.toggle("has-choice", hasChoice);
     const busy = couriers.filter((one) => one.courier.plan);
     this.#drawRoutes(busy, job, courier?.courierId);
+    this.#drawTours(tour, hasChoice);
     const positions = chosenJobs.flatMap(placesOf);
     const own = couriers.find((one) => one.courier.courierId === courier?.courierId)?.livePosition.position;
     if (own) positions.push(own);
-    if (hasChoice) this.#fitChosen(job?.jobId ?? courierId, positions);
+    if (hasChoice) this.#fitChosen(job?.jobId ?? courierId ?? chosenId("tour"), positions);
     else this.#fitAll();
   }
 
@@ -384,6 +393,16 @@ class DeskMap {
     this.#map.setFeatures(
       "routes",
       lines.filter((line) => line.length > 1).map((line) => feature("LineString", line.map(coordinates))),
+    );
+  }
+
+  /** Draw the chosen tour, or all planned ones while nothing is chosen. */
+  #drawTours(chosen, hasChoice) {
+    const showsAll = this.#isDesk && !hasChoice && board.tours.length <= MOST_ROUTES;
+    const all = showsAll ? board.tours.map(({ jobIds }) => jobIds.map((id) => board.jobs.get(id))) : [];
+    this.#map.setFeatures(
+      "tours",
+      (chosen ? [chosen] : all).map((jobs) => feature("LineString", tourLine(jobs).map(coordinates))),
     );
   }
 

@@ -1,8 +1,8 @@
 // The panel beside the map about what is chosen. It follows the market, and loads again after each action.
 import { choose, onChoice } from "/assets/desk/address.js";
-import { board, onBoard, refreshBoard } from "/assets/desk/board.js";
+import { board, onBoard, refreshBoard, tourWith } from "/assets/desk/board.js";
 import { showChosenCourier } from "/assets/desk/courier_list.js";
-import { jobPanel, jobsPanel } from "/assets/desk/job_panel.js";
+import { jobPanel, jobsPanel, tourPanel } from "/assets/desk/job_panel.js";
 import { map } from "/assets/desk/map.js";
 import { accountPanel, clientPanel, courierPanel, couriersPanel, zonePanel } from "/assets/desk/people_panels.js";
 import { search } from "/assets/desk/search.js";
@@ -13,12 +13,13 @@ import { gettext } from "/assets/shared/language.js";
 
 const PAGE = 12;
 const REFRESH_MS = 15_000;
-// By kind: the function that loads {title, label, parts, view}. ``label``: [text, tone]. ``view``: {job, found}, where
-// `found` is a response of GetCourier.
+// By kind: the function that loads {title, label, parts, view}. ``label``: [text, tone]. ``view``: {job, found, tour},
+// where `found` is a response of GetCourier, and `tour` has the jobs of a planned tour.
 const loaderOf = (kind) =>
   ({
     job: jobPanel,
     jobs: jobsPanel,
+    tour: tourPanel,
     courier: courierPanel,
     couriers: couriersPanel,
     client: clientPanel,
@@ -73,6 +74,7 @@ function versionOf({ kind, id }) {
   const { courier, livePosition } = board.couriers.find((one) => one.courier.courierId === id) ?? {};
   const jobIds = kind === "courier" ? (courier?.jobIds ?? []) : id.split(",");
   return JSON.stringify([
+    kind === "tour" && tourWith(id),
     courier?.state,
     livePosition?.stale,
     jobIds

@@ -1,7 +1,7 @@
 // The dialogs about a person: invite them, change their name and phone number, sign them out.
 import { learnNames, nameOf } from "/assets/desk/board.js";
 import { loadListedCouriers } from "/assets/desk/courier_list.js";
-import { newId, PHONE } from "/assets/orders/fields.js";
+import { goodsChoice, newId, PHONE } from "/assets/orders/fields.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import {
   attempting,
@@ -106,7 +106,7 @@ export function personButtons(profile, role, done) {
   const name = nameOf(personId);
   const explained = (text) => [el("p", {}, text)];
   const titles = [
-    role === "courier" ? gettext("Name, phone and status") : gettext("Name and phone"),
+    role === "courier" ? gettext("Name, phone and status") : gettext("Name, phone and goods"),
     gettext("New link"),
     gettext("Sign out everywhere"),
   ];
@@ -114,13 +114,18 @@ export function personButtons(profile, role, done) {
     const { controls, values } = profileFields(profile);
     const status = choice({}, STATUSES);
     status.value = profile.employmentStatus ?? status.value;
-    if (role === "courier") controls.push(field(gettext("Employment status"), status));
+    const goods = goodsChoice(gettext("As usual in this market"));
+    goods.value = profile.goods ?? goods.value;
+    controls.push(
+      role === "courier" ? field(gettext("Employment status"), status) : field(gettext("Usual goods"), goods),
+    );
     formDialog(titles[0], controls, gettext("Save"), async (dialog) => {
       await ask("PeopleService/SetProfile", {
         requestId: requestId(),
         personId,
         roles: [...new Set([...(profile.roles ?? []), role])],
         employmentStatus: status.value,
+        goods: goods.value,
         ...values(),
       });
       dialog.close();

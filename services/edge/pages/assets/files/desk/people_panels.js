@@ -1,4 +1,5 @@
 // The panels about couriers, clients, accounts and zones.
+
 import { LIMITS } from "/assets/desk/action_fields.js";
 import { actionButtons, WITHOUT_COURIER } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
@@ -10,6 +11,7 @@ import { personButtons } from "/assets/desk/people.js";
 import { openTariff } from "/assets/month/tariff.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { ask } from "/assets/shared/calls.js";
+import { openCapacity } from "/assets/shared/capacity.js";
 import { button, el, factList, table } from "/assets/shared/elements.js";
 import {
   epoch,
@@ -108,7 +110,11 @@ export async function courierPanel(courierId) {
         account,
         [gettext("id"), profile.displayName && courierId],
       ]),
-      actions({ title, courier, admission, recentJobs }, ...personButtons(profile, "courier", showChanges)),
+      actions(
+        { title, courier, admission, recentJobs },
+        button(gettext("Capacity"), () => openCapacity(courierId, courier.profile?.vehicleType), { class: "small" }),
+        ...personButtons(profile, "courier", showChanges),
+      ),
       past,
     ],
   };

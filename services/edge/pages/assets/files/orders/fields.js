@@ -206,3 +206,12 @@ export function kindChoice(policy) {
   made.hidden = served.length < 2;
   return [select, made];
 }
+
+/** Create the choice of what a delivery carries. ``unspecified``: the text of the option that leaves it open. */
+export const goodsChoice = (unspecified) =>
+  choice({}, [
+    ["GOODS_UNSPECIFIED", unspecified],
+    ["GOODS_MEAL", gettext("Meal: cooked to order")],
+    ["GOODS_EXPRESS", gettext("Express: ready and urgent")],
+    ["GOODS_PARCEL", gettext("Parcel: in a tour")],
+  ]);

@@ -3,6 +3,7 @@ import {
   AddressField,
   ClientField,
   DELIVERY,
+  goodsChoice,
   kindChoice,
   PHONE,
   sentenceOf,
@@ -135,6 +136,7 @@ class OrderForm {
       reference: input({ maxlength: 64, autocomplete: "off" }),
       amount: input({ type: "number", min: 1, max: 10_000, placeholder: "1" }),
       collectMinorUnits: input(AMOUNT),
+      goods: goodsChoice(gettext("As usual")),
       proof: choice({}, [
         ["", gettext("none")],
         ["PROOF_KIND_CODE", gettext("code")],
@@ -164,7 +166,8 @@ class OrderForm {
     const folded = (summary, ...content) =>
       el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, ...content));
     this.pickup.element.append(this.rememberLine);
-    this.goods = fields(
+    this.goods = field(gettext("Goods"), inputs.goods);
+    this.atDoor = fields(
       [gettext("Cash to collect"), inputs.collectMinorUnits],
       [gettext("Proof of delivery"), inputs.proof],
     );
@@ -177,7 +180,7 @@ class OrderForm {
     const extras = folded(
       gettext("Reference, cash and proof"),
       fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
-      this.goods,
+      this.atDoor,
     );
     return el(
       "div",
@@ -188,6 +191,7 @@ class OrderForm {
       el("div", {}, this.addStop),
       fields([gettext("Contact"), inputs.contactName], [gettext("Phone"), inputs.phone]),
       field(gettext("Notes for the courier"), inputs.instructions),
+      this.goods,
       times,
       extras,
     );
@@ -320,7 +324,7 @@ class OrderForm {
   #changed(fit = true) {
     const isDelivery = this.kind.value === DELIVERY;
     const usual = this.client.profile?.place;
-    this.goods.hidden = !isDelivery;
+    this.goods.hidden = this.atDoor.hidden = !isDelivery;
     this.inputs.amount.labels[0].textContent = isDelivery ? gettext("Parcels") : gettext("Persons");
     this.addStop.hidden = this.#stops.length >= MOST_STOPS + 2;
     this.rememberLine.hidden =
@@ -395,6 +399,7 @@ class OrderForm {
     if (isDelivery)
       Object.assign(spec, {
         collectMinorUnits: minorUnitsOf(inputs.collectMinorUnits.value),
+        goods: inputs.goods.value,
         proof: text(inputs.proof),
       });
     const details = {

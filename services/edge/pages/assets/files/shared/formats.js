@@ -184,6 +184,7 @@ export const jobState = ({ state, outcome }) =>
 const VEHICLES = {
   FOOT: gettext("on foot"),
   BICYCLE: gettext("bicycle"),
+  CARGO_BIKE: gettext("cargo bike"),
   MOTORCYCLE: gettext("motorcycle"),
   CAR: gettext("car"),
   VAN: gettext("van"),

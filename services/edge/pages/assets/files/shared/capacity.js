@@ -1,0 +1,60 @@
+// The dialog in which a courier or an operator says what the courier's own vehicles carry.
+import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
+import { attempting, choice, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
+import { capital, vehicleName } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+
+// Each amount of a load: its field, its label, how many of the field's units make one of the label's, and its maximum.
+const AMOUNTS = [
+  ["parcels", gettext("Parcels"), 1, 10_000],
+  ["weightGrams", gettext("Weight in kg"), 1000, 50_000],
+  ["persons", gettext("Persons"), 1, 100],
+];
+
+/** ``usual``, ``own``: the capacities of the policy and of the profile. */
+function showDialog(personId, vehicleType, usual, own = []) {
+  const inputs = AMOUNTS.map(([, , unit, max]) =>
+    el("input", { type: "number", min: 1, max, step: unit > 1 && "any" }),
+  );
+  const loadIn = (rows) => rows.find((row) => row.vehicleType === vehicle.value)?.capacity ?? {};
+  const fill = () => {
+    for (const [index, [name, , unit]] of AMOUNTS.entries()) {
+      inputs[index].value = loadIn(own)[name] / unit || "";
+      inputs[index].placeholder = (loadIn(usual)[name] ?? 0) / unit;
+    }
+  };
+  const types = usual.map((row) => row.vehicleType);
+  const vehicle = choice(
+    { onchange: fill },
+    types.map((type) => [type, capital(vehicleName(type))]),
+  );
+  if (types.includes(vehicleType)) vehicle.value = vehicleType;
+  fill();
+  const problem = errorLine();
+  const onsubmit = attempting(problem, async () => {
+    const amounts = AMOUNTS.map(([name, , unit], index) => [name, Math.round(inputs[index].value * unit)]);
+    const capacity = { vehicleType: vehicle.value, capacity: Object.fromEntries(amounts) };
+    await ask("PeopleService/SetProfile", { requestId: requestId(), personId, capacity });
+    dialog.close();
+  });
+  const form = el(
+    "form",
+    { onsubmit },
+    field(gettext("Vehicle"), vehicle),
+    el("div", { class: "fields" }, ...AMOUNTS.map(([, label], index) => field(label, inputs[index]))),
+    el("p", { class: "quiet" }, gettext("It applies from the next shift on. An empty field means the usual amount.")),
+    problem,
+    el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Save"))),
+  );
+  const dialog = openDialog(gettext("Capacity"), form, "narrow");
+}
+
+/** Open the dialog for a courier. ``vehicleType``: the vehicle that it shows first. */
+export async function openCapacity(personId, vehicleType) {
+  try {
+    const [policy, { profile }] = await Promise.all([loadMarket(), ask("PeopleService/GetProfile", { personId })]);
+    showDialog(personId, vehicleType, policy.capacities ?? [], profile.capacities);
+  } catch (problem) {
+    toast(problem.message);
+  }
+}
