@@ -217,6 +217,17 @@ def test_an_own_matcher_is_compared_in_15_lines_with_one_import(capsys: pytest.C
     assert re.search(r"^Wait for pickup: mean .* -?[1-9][\d.]* to -?[\d.]+", output, re.MULTILINE)
 
 
+def test_parcels_drive_at_most_a_tenth_more_than_a_plan_made_in_advance(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.argv", ["parcel_tours.py", "30", "2"])
+    runpy.run_path(str(EXAMPLES / "parcel_tours.py"), run_name="__main__")
+    output = capsys.readouterr().out
+    _, parcels_km, planned_km = map(float, re.findall(r"([\d.]+) km", output))
+    assert output.count("30 delivered") == 2
+    assert parcels_km <= 1.1 * planned_km
+
+
 def test_the_agent_learns_to_spread_earnings_on_other_seeds(capsys: pytest.CaptureFixture[str]) -> None:
     runpy.run_path(str(EXAMPLES / "agent.py"), run_name="__main__")
     found = re.findall(r"^(?:built-in|learned): reward (\S+), Gini (\S+),", capsys.readouterr().out, re.MULTILINE)

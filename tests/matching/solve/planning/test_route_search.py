@@ -45,9 +45,13 @@ def planned(problem: Problem, work_s: float) -> tuple[RouteCosts, Plan]:
 
 
 @costly()
-@given(SEEDS, st.booleans())
-def test_every_offer_passes_the_check_of_a_plan(seed: int, has_many_stops: bool) -> None:
+@given(SEEDS, st.booleans(), st.booleans())
+def test_every_offer_passes_the_check_of_a_plan(seed: int, has_many_stops: bool, has_parcels: bool) -> None:
     problem = searching(long_routes(seed)) if has_many_stops else busy(seed)
+    if has_parcels:
+        jobs = replace(problem.jobs, is_parcel=np.arange(len(problem.jobs)) % 5 > 0, age_s=problem.jobs.age_s + 900)
+        shop = {name: getattr(jobs, name)[np.arange(len(jobs)) % 2] for name in ("latitude", "longitude")}
+        problem = replace(problem, jobs=jobs if has_many_stops else replace(jobs, **shop))
     found = solve(problem)
     for edge in set(found.edge[found.matched].tolist()):
         courier, (stops, _) = int(found.candidates.courier[edge]), found.candidates.routes.of(edge)

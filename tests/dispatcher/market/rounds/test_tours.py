@@ -1,0 +1,134 @@
+"""Parcels travel in tours, beside meals."""
+
+from __future__ import annotations
+
+from itertools import pairwise, permutations
+from math import cos, sin, tau
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market import queries
+from dispatcher.market.job_model.stops import DROPOFF, PARCEL, PICKUP, key_of, point_of
+from geo.travel.models import one_great_circle_m
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from tests.sizes import costly
+from tests.support.kit import HERE, Bench, LatLng, north
+from tests.support.logs import violations
+
+MEAL, EXPRESS = types_pb.GOODS_MEAL, types_pb.GOODS_EXPRESS
+DOORS = st.builds(north, st.integers(-2000, 2000), st.integers(-2000, 2000))
+
+
+def market(*capacities: int) -> Bench:
+    bench = Bench(policy.load("parcels"))
+    for name, parcels in zip(("bo", "cy", "dee"), capacities, strict=False):
+        bench.online(name, capacity=types_pb.Load(parcels=parcels), skills=[name])
+    return bench
+
+
+def order(bench: Bench, door: LatLng, due_s: int = 4 * 3600, **more: object) -> str:
+    job_id, due = f"job-{len(queries.jobs(bench.market))}", timestamp(bench.now + due_s * SECOND) if due_s else None
+    return bench.place(job_id, kind=types_pb.JOB_KIND_DELIVERY, dropoff=door, dropoff_before=due, **more).job_id
+
+
+def circle(count: int) -> list[LatLng]:
+    return [north(1000 * cos(tau * n / count) - 1000, 1000 * sin(tau * n / count)) for n in range(count)]
+
+
+def offers_after(bench: Bench, seconds: float) -> list[offer_pb.Offer]:
+    bench.wait(seconds)
+    bench.round()
+    return list(queries.offers(bench.market).values())
+
+
+def test_forty_parcels_are_one_offer_with_one_visit_to_the_shop_and_a_meal_can_interrupt_them() -> None:
+    bench = market(41)
+    parcels = [order(bench, door) for door in circle(40)]
+    (tour,) = offers_after(bench, 900)
+    assert [stop.purpose for stop in tour.plan] == [PICKUP] * 40 + [DROPOFF] * 40
+    assert tour.pay.minor_units == sum(bench.job(job_id).pay.total.minor_units for job_id in parcels)
+    assert tour.tour_distance_metres == pytest.approx(1.2 * 1000 * tau * 39 / 40, rel=0.01)
+    bench.do(Command(SetPolicyRequest(operator_id="olu", policy=policy.load("parcels"))))  # the offer is checked again
+    bench.answer(tour.offer_id)
+    assert all(micros(bench.job(job_id).announced_pickup_time) < bench.now + 300 * SECOND for job_id in parcels)
+    for stop in tour.plan[:40]:
+        bench.progress("PICKED_UP", stop.job_id)
+    first_door = point_of(bench.job(tour.plan[40].job_id).stops[-1].place.position)
+    meal = order(bench, HERE, due_s=0, pickup=first_door, goods=EXPRESS)
+    bench.progress("COMPLETED", tour.plan[40].job_id)
+    (offer,) = offers_after(bench, 60)
+    assert [stop.job_id for stop in offer.plan[:6]].count(meal) == 2
+    assert violations(bench.log) == []
+
+
+@costly()
+@given(st.lists(DOORS, min_size=3, max_size=6))
+def test_a_small_tour_is_about_as_short_as_the_best_order_of_its_doors(doors: list[LatLng]) -> None:
+    bench = market(10)
+    for door in doors:
+        order(bench, door)
+    (tour,) = offers_after(bench, 900)
+    best_m = min(sum(one_great_circle_m(*a, *b) for a, b in pairwise((HERE, *one))) for one in permutations(doors))
+    assert tour.tour_distance_metres <= 1.2 * best_m * 1.05 + 40
+
+
+@pytest.mark.parametrize(("due_s", "orders"), [(1800, 1), (4 * 3600, 8), (0, 9)])
+def test_parcels_that_keep_coming_wait_for_each_other_for_a_third_of_their_spare_time(due_s: int, orders: int) -> None:
+    bench = market(25)
+    for door in circle(12):
+        order(bench, door, due_s)
+        if offers := offers_after(bench, 0) or offers_after(bench, 599):
+            break
+    assert len(offers[0].jobs) == pytest.approx(orders, rel=0.2)
+
+
+@costly()
+@given(
+    capacities=st.lists(st.integers(2, 8), min_size=1, max_size=3),
+    jobs=st.lists(
+        st.fixed_dictionaries(
+            {
+                "door": DOORS,
+                "pickup": st.sampled_from([HERE, HERE, north(900)]),
+                "due_s": st.sampled_from([0, 1500, 6 * 3600]),
+            },
+            optional={"skills": st.just(["bo"]), "goods": st.just(MEAL), "load": st.just({"parcels": 2})},
+        ),
+        min_size=4,
+        max_size=12,
+    ),
+)
+def test_every_job_of_a_mixed_morning_arrives_and_those_with_time_to_spare_are_on_time(capacities, jobs) -> None:
+    bench = market(*capacities)
+    job_ids, late = [order(bench, **job) for job in jobs], {}
+    for _ in range(72):
+        for offer in offers_after(bench, 300):
+            assert offer.courier_id == "bo" or not any(bench.job(job.job_id).skills for job in offer.jobs)
+            bench.answer(offer.offer_id, offer.courier_id)
+        for courier_id, courier in queries.couriers(bench.market).items():
+            for stop in [key_of(stop) for stop in courier.plan if micros(stop.expected_time) <= bench.now]:
+                bench.progress("COMPLETED", stop.job_id, courier_id, stop=stop.stop_id)
+                if stop.purpose == DROPOFF:
+                    late[stop.job_id] = bench.now > micros(bench.job(stop.job_id).promise_time)
+    assert sorted(late) == sorted(job_ids)
+    assert not any(late[job_id] for job_id, job in zip(job_ids, jobs, strict=True) if job["due_s"] > 1500)
+    assert violations(bench.log) == []
+
+
+@pytest.mark.parametrize(
+    ("preset", "ordered", "goods"),
+    [("parcels", 0, PARCEL), ("parcels", MEAL, MEAL), ("delivery", EXPRESS, EXPRESS), ("plain", PARCEL, EXPRESS)],
+)
+def test_the_order_or_the_policy_says_what_a_delivery_carries_and_only_a_meal_is_prepared(
+    preset, ordered, goods
+) -> None:
+    bench = Bench(policy.load(preset))
+    job = bench.job(order(bench, north(900), goods=ordered))
+    assert (job.goods, job.HasField("estimated_ready_time")) == (goods, goods == MEAL)
