@@ -17,6 +17,7 @@ from matching.edges.zone_queues import queue_candidates
 from matching.filters.checks import PASSES
 from matching.filters.registry import FILTER_COLUMNS
 from matching.problem import Bools, Problem, Solver
+from matching.schedule import MOST_PLACES
 from matching.solve.bundles.proposals import add_bundles
 
 # Factor by which each further step increases the number of couriers.
@@ -171,7 +172,9 @@ class RoutedPairs:
         return Pairs.concat(self._useful)
 
     def add(self, pairs: Pairs) -> None:
-        """Route the pairs that have not been added before."""
+        """Route the pairs that have not been added before. A parcel can wait until a very long plan is shorter."""
+        if (is_parcel := self._problem.jobs.is_parcel[pairs.job]).any():
+            pairs = pairs.select(~is_parcel | (self._problem.couriers.plans.lengths[pairs.courier] <= MOST_PLACES))
         keys = pairs.job * len(self._problem.couriers) + pairs.courier
         if self._keys.size:
             new = ~np.isin(keys, self._keys)
