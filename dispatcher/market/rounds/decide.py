@@ -29,6 +29,7 @@ from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
 from matching.problem import MISSING, Problem, Solver
+from matching.schedule import MOST_PLACES
 from matching.solve.assignment import Assignment
 from matching.solve.matchers import MatchingProblem, assignment_of
 
@@ -259,7 +260,8 @@ def _round_settled(
 
 def without_candidates(round_: Round, assignment: Assignment) -> list[str]:
     """Return the ids of the jobs without an eligible courier in reach."""
-    candidates = assignment.candidates
-    no_candidate = np.ones(len(round_.job_ids), bool)
+    candidates, problem = assignment.candidates, round_.problem
+    # A round does not try parcels behind very long plans.
+    no_candidate = ~(problem.jobs.is_parcel & (problem.couriers.plans.lengths > MOST_PLACES).any())
     no_candidate[candidates.jobs[candidates.jobs != MISSING]] = False
     return [round_.job_ids[job] for job in np.flatnonzero(no_candidate).tolist()]
