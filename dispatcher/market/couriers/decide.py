@@ -8,7 +8,6 @@ from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import micros
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
-from dispatcher.market.people.profiles import profile_of
 from dispatcher.market.reservations.decide import answer_ahead
 from dispatcher.market.rounds.offers import accept, answered, other_offers, with_plan, withdrawal
 from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
@@ -71,8 +70,8 @@ def _default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.Veh
     usual = by_vehicle(state.policy.capacities).get(vehicle)
     if usual is None:
         raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
-    capacity = copied(usual.capacity)
-    for own in profile_of(state, courier_id).capacities:
+    capacity, profile = copied(usual.capacity), state.profiles.get(courier_id)
+    for own in profile.capacities if profile else ():
         if own.vehicle_type == vehicle:
             capacity.MergeFrom(own.capacity)
     return capacity

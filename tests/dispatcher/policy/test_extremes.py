@@ -331,6 +331,7 @@ def _repairs() -> list[tuple[FieldPath, Any]]:
         "privacy.expire_after": None,
         "surge.emergency_caps.end_time": None,
         "capacities.vehicle_type": FULL.capacities[0].vehicle_type,
+        "work.costs.vehicle_type": FULL.work.costs[0].vehicle_type,
         "expenses.kind": FULL.expenses[0].kind,
         # Each of these times must leave room for the next one.
         "matching.scheduling.offer_ahead": 24 * HOUR_NS,

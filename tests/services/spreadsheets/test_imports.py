@@ -18,6 +18,7 @@ from gig.v1 import job_service_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1.job_pb2 import Job
 from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.types_pb2 import GOODS_EXPRESS
 from services.cli.main import app
 from services.client import AsyncOperatorClient
 from services.client.messages import place_at
@@ -177,8 +178,11 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
         await operator.call(SetProfileRequest(person_id=shop, place=place_at(ALDOSA)))
     assert "would cost $" in (await gig("place", HOUSE, "--preview"))[1]
     assert "--phone: " in (await gig("place", HOUSE, "--phone", "none"))[1]
-    assert (await gig("place", HOUSE, "--stop", OTHER, "--cash", "12,50", "--contact", "Ann"))[0] == 0
+    assert (await gig("place", HOUSE, "--stop", OTHER, "--cash", "12,50", "--contact", "Ann", "--goods", "express"))[
+        0
+    ] == 0
     (job,) = await placed(market, shop)
+    assert job.goods == GOODS_EXPRESS
     assert (job.entered_by, job.stops[-1].collect_minor_units, job.stops[-1].details.contact_name) == (
         "olu",
         1250,

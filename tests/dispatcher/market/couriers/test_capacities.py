@@ -6,8 +6,8 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.market import queries
-from dispatcher.market.travel.speeds import pace_of
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from dispatcher.market.state.travel_models import USUAL_LINE, Vehicles
+from gig.v1.courier_service_pb2 import CourierProfile, GoOfflineRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.types_pb2 import VEHICLE_TYPE_BICYCLE as BICYCLE
 from gig.v1.types_pb2 import VEHICLE_TYPE_CARGO_BIKE as CARGO_BIKE
@@ -44,7 +44,6 @@ def test_a_policy_without_the_cargo_bike_takes_it_for_a_bicycle() -> None:
     stored = copied(policy.load("plain"))
     stored.capacities.remove(next(row for row in stored.capacities if row.vehicle_type == CARGO_BIKE))
     bench = Bench(stored)
-    bicycle, cargo_bike = (
-        (in_a_shift(bench, vehicle), pace_of(bench.market.state, "bo", bench.now)) for vehicle in (BICYCLE, CARGO_BIKE)
-    )
-    assert cargo_bike == bicycle
+    assert in_a_shift(bench, CARGO_BIKE) == in_a_shift(bench, BICYCLE)
+    pace = Vehicles(stored.travel, USUAL_LINE).pace
+    assert pace(CourierProfile(vehicle_type=CARGO_BIKE), 0) == pace(CourierProfile(vehicle_type=BICYCLE), 0) > 1

@@ -53,7 +53,7 @@ export const shortName = (stop) =>
     : stopName(stop).address;
 export const numberOf = (job) => (job.number ? `#${job.number}` : job.jobId);
 
-/** Return the planned tour that has a job. A tour has no id of its own, because each round plans it anew. */
+/** Return the planned tour that has a job. A tour has no id of its own, because each round plans it again. */
 export const tourWith = (jobId) => board.tours.find(({ jobIds }) => jobIds.includes(jobId));
 
 /** Run ``changed()`` whenever the board changes. */
