@@ -34,7 +34,7 @@ def convert(event: events_pb.Event) -> events_pb.Event:
     if kind == "policy_set":
         fill_in(event.policy_set.policy)  # the market relies on the defaults, and early policies left some out
     if kind is not None:
-        _convert_stops(getattr(event, kind))
+        convert_stops(getattr(event, kind))
         getattr(event, kind).DiscardUnknownFields()  # the fields that the contract has lost
     return event
 
@@ -50,7 +50,7 @@ def is_too_old(event: events_pb.Event) -> bool:
 # proofs and the reports that wait on a phone then still mean the same stop.
 
 
-def _convert_stops(record: Message) -> None:
+def convert_stops(record: Message) -> None:
     """Convert the stops that a record has or names, at any depth."""
     if type(record) in _CONVERSIONS:
         new_field, conversion = _CONVERSIONS[type(record)]
@@ -60,7 +60,7 @@ def _convert_stops(record: Message) -> None:
     for name, is_repeated in _fields_with_stops(descriptor_of(record)):
         if is_repeated or record.HasField(name):
             for part in getattr(record, name) if is_repeated else (getattr(record, name),):
-                _convert_stops(part)
+                convert_stops(part)
 
 
 @cache
@@ -154,7 +154,7 @@ def _name_by_id(form: Any, record: Any) -> None:
 def _stop_changed(body: events_pb.StopChanged) -> None:
     _name_by_id(earlier_pb.EarlierStopName, body)
     if body.follow_up:
-        _convert_stops(body.job)
+        convert_stops(body.job)
         body.by, body.stop_id = job_pb.ACTOR_RULE, stops.open_stops(body.job)[0].stop_id
 
 

@@ -20,6 +20,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.money import is_currency
 from dispatcher.core.times import HOUR_US, SECOND, micros, occurred_us, timestamp
+from dispatcher.log.conversion import convert_stops
 from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
 from dispatcher.measures.measures import Measures
@@ -28,6 +29,7 @@ from dispatcher.measures.records.jobs import PAY_LINES, LiveJob
 from dispatcher.measures.records.records import Records
 from geo.units import E7
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import earlier_pb2 as earlier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -380,9 +382,13 @@ def _parsed(row: Any, message: Any) -> Any:
 
 
 def _job(row: dict[str, Any]) -> Any:
-    if "spec" in row:
-        raise ValueError("the job is from a version without one list of stops")
-    return _parsed(row, job_pb.Job())
+    """Parse a job. One with a ``spec`` is from an earlier version, and is converted like those on its log."""
+    if "spec" not in row:
+        return _parsed(row, job_pb.Job())
+    job = _parsed(row | {"stops": []}, job_pb.Job())
+    job.MergeFromString(_parsed(row, earlier_pb.EarlierJob()).SerializeToString())
+    convert_stops(job)
+    return job
 
 
 def _location(row: dict[str, Any]) -> Location:

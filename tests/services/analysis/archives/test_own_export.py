@@ -133,6 +133,14 @@ def test_every_value_of_get_my_measures_is_in_the_report_to_the_last_digit(every
     assert slugs == {measure.slug for measure in CATALOGUE if measure.courier_values}
 
 
+def test_an_export_of_an_earlier_version_gives_the_same_records_as_a_present_one(everyone: list[Answers]) -> None:
+    # Commit b5c4de13 made this export for the second courier of ``handed_over``.
+    (earlier,) = read_archive(Path(__file__).with_name("b5c4de13_export.zip"), ReadOptions(position_decimals=5))
+    (present,) = read_archive(everyone[-1].archive, ReadOptions(position_decimals=5))
+    assert [(trip.pickup, trip.metres) for trip in earlier.trips] == [((40.755, -73.97), 667)]
+    assert (earlier.trips, earlier.periods, earlier.payments) == (present.trips, present.periods, present.payments)
+
+
 def test_the_histories_have_moves_late_reports_and_all_answers(everyone: list[Answers]) -> None:
     text = "".join(
         content
@@ -210,7 +218,7 @@ def test_the_work_log_has_each_kind_of_event_that_can_change_the_measures_of_a_c
         ("work_log.jsonl", lambda text: text.replace("offer_made", "other"), r"sequence \d+ does not follow"),
         ("work_log.jsonl", lambda text: text.replace("2023-11-17", "9023-11-17"), r"sequence \d+ does not follow"),
         ("locations.jsonl", lambda _: "{}\n", "locations.jsonl: line 1 does not fit"),
-        ("jobs.jsonl", lambda _: '{"spec": {}}\n', "jobs.jsonl: line 1 does not fit"),
+        ("jobs.jsonl", lambda _: '{"spec": 1}\n', "jobs.jsonl: line 1 does not fit"),
     ],
 )
 def test_a_damaged_export_is_refused_with_the_place_of_the_damage(
