@@ -14,6 +14,7 @@ from typer.testing import CliRunner
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.core.times import DAY_US, timestamp
+from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, LogStore
 from dispatcher.measures import Measures
 from gig.v1.events_pb2 import Event
@@ -62,18 +63,17 @@ def from_all(log: list[Event], **period: date) -> bytes:
     return file_of(report(log, **period), "json", "en")
 
 
-def steady(weeks: int) -> list[Event]:
-    """Return a log with a shift every other week, from some weeks before June until as many after its start."""
+def steady(weeks: int, weeks_after: int = 10) -> list[Event]:
+    """Return a log with a shift every other week, from some weeks before June until some after its start."""
     market = Calendar()
-    for day in (JUNE["since"] + timedelta(weeks=week) for week in range(-weeks, weeks, 2)):
+    for day in (JUNE["since"] + timedelta(weeks=week) for week in range(-weeks, weeks_after, 2)):
         market.shift(f"{day}T09:00", f"{day}T10:00", "bo")
     return market.log
 
 
-@pytest.mark.parametrize("draft", [by_server, by_command])
-async def test_a_month_takes_as_many_events_in_a_long_history_as_in_a_short_one(pool, postgres, monkeypatch, draft):
-    monkeypatch.setattr("dispatcher.log.store.RECENT_SNAPSHOTS", 2)
-    monkeypatch.setattr("dispatcher.log.store.EARLIER_SNAPSHOTS", 2)
+@pytest.fixture
+def counts(monkeypatch) -> list[int]:
+    """Return a list whose last item counts the events that are read."""
     counts, event_of = [], LogReader.event_of
 
     def counted(*row) -> Event:
@@ -81,10 +81,28 @@ async def test_a_month_takes_as_many_events_in_a_long_history_as_in_a_short_one(
         return event_of(*row)
 
     monkeypatch.setattr(LogReader, "event_of", staticmethod(counted))
-    for log in (steady(10), steady(104)):
+    return counts
+
+
+@pytest.mark.parametrize("draft", [by_server, by_command])
+async def test_a_month_takes_as_many_events_in_a_long_history_as_in_a_short_one(
+    pool, postgres, monkeypatch, counts, draft
+):
+    monkeypatch.setattr("dispatcher.log.store.RECENT_SNAPSHOTS", 2)
+    monkeypatch.setattr("dispatcher.log.store.EARLIER_SNAPSHOTS", 2)
+    for log in (steady(10), steady(104, 104)):
         counts.append(0)
         assert await draft(postgres.dsn, await stored(pool, log, 4), **JUNE) == from_all(log, **JUNE)
     assert 0 < counts[0] == counts[1] < len(steady(10))
+
+
+async def test_a_month_whose_snapshots_are_deleted_takes_no_more_events_as_years_pass(pool, postgres, counts) -> None:
+    for log in (steady(10), steady(10, 104)):
+        market_id = await stored(pool, log, 4)
+        await pool.execute(query("drop_old_snapshots"), market_id, len(log))
+        counts.append(0)
+        assert await by_server(postgres.dsn, market_id, **JUNE) == from_all(log, **JUNE)
+    assert len(steady(10, 5)) < counts[0] == counts[1] < len(steady(10))
 
 
 def eventful() -> list[Event]:
