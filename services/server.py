@@ -26,6 +26,7 @@ from services.runtime.market_settings import settings_of_markets
 from services.runtime.metrics import process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.settings import Settings, is_local
+from services.runtime.tasks import end_tasks
 from services.worker.host import devices
 from services.worker.host.sign_outs import wall_us
 from services.worker.market_host import MarketConfig
@@ -41,8 +42,6 @@ POSTGRES_CHECK_S, POSTGRES_RESTART_PAUSE_S = 0.1, 0.5
 LONGEST_POSTGRES_PAUSE_S = 30.0
 # The largest number of markets that the log names when the server is ready.
 MARKETS_NAMED = 10
-# Seconds between two attempts to cancel the loading of the markets.
-CANCEL_AGAIN_S = 1.0
 GUIDE = "docs/guides/production.md"
 
 
@@ -205,12 +204,7 @@ async def _done_before(stop: asyncio.Event, work: Coroutine[None, None, None]) -
             return True
         return False
     finally:
-        stopping.cancel()
-        while not working.done():
-            # Again and again, because asyncio.wait_for of Python 3.11 can lose a cancellation.
-            working.cancel()
-            await asyncio.wait((working,), timeout=CANCEL_AGAIN_S)
-        await asyncio.gather(working, stopping, return_exceptions=True)
+        await end_tasks((working, stopping))
 
 
 async def _first_link(settings: Settings, runtime: MarketRuntime, edge: Edge) -> str:

@@ -114,3 +114,10 @@ def comments() -> Mapping[str, str]:
     """Return each comment by the full name of its message, field, enum, value, service or method."""
     text = resources.files("gig.v1").joinpath("comments.json").read_text("utf-8-sig")
     return dict(json.loads(text))
+
+
+def unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Return a JSON object. Refuse a repeated key: a reader may see its first value, while a parser keeps the last."""
+    if len(content := dict(pairs)) < len(pairs):
+        raise ValueError("an object has the same key twice")
+    return content

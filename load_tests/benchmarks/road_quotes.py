@@ -30,6 +30,7 @@ from gig.v1.job_service_pb2 import QuoteJobRequest
 from load_tests.benchmarks.harness import Result
 from matching.problem import OpenJobs
 from services.routing.router import RouterConfig, Routers
+from services.runtime.tasks import end_tasks
 from services.worker.host.routes import Routes
 
 NOW_US = 1_800_000_000 * SECOND
@@ -57,9 +58,7 @@ async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> 
             raise RuntimeError(f"OSRM has priced no quote: the router {router.servers[0].problem or 'was too slow'}")
         return {"peak_mib": _peak_mib(table, profile), "loop_blocked_ms_max": round(max(stalls_s) * 1000, 1)}
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
+        await end_tasks(tasks)
 
 
 def _quotes(jobs: OpenJobs, profile: Profile) -> Sequence[Command]:

@@ -27,6 +27,7 @@ from gig.v1 import bus_pb2 as bus_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as rpc
+from load_tests.load.demo.screen import LINE_EVERY_S
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.cluster import LocalCluster, heartbeats, running_cluster
@@ -39,6 +40,7 @@ from services.cluster.operations import move, processes, serving, standing_by
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats
 from services.runtime.settings import resolve
+from services.runtime.tasks import end_tasks
 
 # --- Probe calls
 
@@ -157,9 +159,7 @@ class Demonstration:
                 if task.done():
                     task.result()  # it should not have ended
         finally:
-            for task in (*probing, watching):
-                task.cancel()
-            await asyncio.gather(*probing, watching, return_exceptions=True)
+            await end_tasks((*probing, watching))
             await self._operator.close()
         for run in self.runs:
             run.counts = await run.load.job_states()
@@ -200,8 +200,6 @@ def _serving(found: list[bus_pb.Presence]) -> dict[str, str]:
 
 # --- Output
 
-# Seconds between two lines, if the output is not a terminal.
-LINE_EVERY_S = 5.0
 BAR_WIDTH = 60
 
 

@@ -24,7 +24,6 @@ from services.edge.limits.limits import SlowRefusals
 # The buckets of the histogram of call durations.
 SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 OK = grpc.StatusCode.OK.value[0]
-NAME_OF_CODE = {code.value[0]: code.name for code in grpc.StatusCode}
 
 
 class ContractMethod:
@@ -96,7 +95,9 @@ class MethodMetrics:
         """Count a call that ended. ``code``: None stands for OK."""
         number = code.value[0] if isinstance(code, grpc.StatusCode) else (code or OK)
         if number not in self._by_code:
-            self._by_code[number] = self._calls.labels(self._path, NAME_OF_CODE.get(number, "UNKNOWN"))
+            self._by_code[number] = self._calls.labels(
+                self._path, errors.CODE_OF_NUMBER.get(number, grpc.StatusCode.UNKNOWN).name
+            )
         self._by_code[number].inc()
         self._seconds.observe(seconds)
 

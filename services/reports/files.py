@@ -14,6 +14,7 @@ from typing import Any, Literal
 from pydantic import TypeAdapter, ValidationError
 
 from dispatcher.core.errors import InvalidField
+from dispatcher.core.messages import unique_keys
 from dispatcher.core.money import digits_of
 from dispatcher.languages import CODES
 from services.documents.markup import html_of
@@ -116,20 +117,13 @@ def differences(file: Stamped, report: Report, figures_only: bool = False) -> li
     if file.form != "json":
         return [] if file.content == expected else ["the file is not the one that the log gives; its JSON shows more"]
     try:
-        claimed = json.loads(file.content, object_pairs_hook=_without_repetition)
+        claimed = json.loads(file.content, object_pairs_hook=unique_keys)
     except (ValueError, RecursionError) as error:
         return [f"the file is not valid JSON: {error}"]
     actual = json.loads(expected)
     if figures_only:
         claimed["text"] = actual["text"]
     return list(_differences("", claimed, actual))
-
-
-def _without_repetition(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Refuse a repeated key: a reader may see its first value, while a parser keeps the last."""
-    if len(values := dict(pairs)) < len(pairs):
-        raise ValueError("an object has a key twice")
-    return values
 
 
 def _differences(path: str, claimed: Any, actual: Any) -> Iterator[str]:

@@ -20,6 +20,13 @@ CANCEL_EVERY_S = 0.1
 COLLECT_EVERY_S = 3600.0
 
 
+def start_task(work: Coroutine[Any, Any, None], running: set[asyncio.Task[None]]) -> None:
+    """Run the work as a task that stays in ``running`` until it ends."""
+    task = asyncio.create_task(work)
+    running.add(task)
+    task.add_done_callback(running.discard)
+
+
 async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     """Cancel tasks, and return when all have ended. Their errors are dropped.
 

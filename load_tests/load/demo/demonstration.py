@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from array import array
 from collections.abc import Callable, Sequence
 from copy import copy
@@ -12,6 +11,7 @@ from dataclasses import dataclass, field, replace
 import numpy as np
 
 from dispatcher.core.times import SECOND, micros
+from dispatcher.measures.records.jobs import JOB_KINDS
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
@@ -24,10 +24,9 @@ from load_tests.load.people.run_context import CourierTally, Habits, RunContext
 from load_tests.load.people.scenario import LoadScenario, Shift
 from load_tests.load.people.wallet import Wallet
 from load_tests.research.cities.city import City
+from services.runtime.tasks import wait_for
 
 # --- Pickup delays
-
-KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +50,7 @@ class PickupDelays:
         if not pickup.HasField("end_time"):
             return
         delay = max(micros(pickup.end_time) - max(micros(job.place_time), micros(pickup.after)), 0) / SECOND
-        self._seconds.setdefault(KINDS[job.kind], array("f")).append(delay)
+        self._seconds.setdefault(JOB_KINDS[job.kind], array("f")).append(delay)
 
     def of(self, kind: str) -> Delay | None:
         """Return the delays of rides (``ride``) or deliveries (``delivery``), or None without any."""
@@ -162,7 +161,7 @@ class Demonstration:
             rng = np.random.default_rng(seed)
             load.begin(run, self._shifts(rng), rng, jobs_per_minute=self._plan.jobs_per_minute)
             others = self._show(), feedback.decide_reviews(), self._change_pay(), self._show_links()
-            await load.run_until(_stopped(stop, self._plan.seconds), *others)
+            await load.run_until(wait_for(stop, self._plan.seconds), *others)
             await load.stop_placing(INTERRUPTED_LIMIT_S if stop.is_set() else SETTLE_LIMIT_S)
             return await self._result(stop, feedback)
         finally:
@@ -273,9 +272,3 @@ class Demonstration:
 def _habits(speed: float) -> Habits:
     least_s, most_s = READING_S
     return replace(HABITS, think_s=(least_s * speed, most_s * speed)) if speed <= WATCHABLE_SPEED else HABITS
-
-
-async def _stopped(stop: asyncio.Event, limit_s: float) -> None:
-    """Wait until ``stop`` is set, at most this many seconds."""
-    with contextlib.suppress(TimeoutError):
-        await asyncio.wait_for(stop.wait(), limit_s)

@@ -21,6 +21,7 @@ from load_tests.load.people.people import CUT, People, retries
 from load_tests.load.people.run_context import RunContext
 from load_tests.research.cities.city import Demand
 from services.client import CallError, WrongState
+from services.runtime.tasks import end_tasks, start_task
 
 T = TypeVar("T")
 
@@ -58,9 +59,7 @@ class Clients:
             await self._run.clock.sleep_until(demand.at_s)
             while self._most_open is not None and len(self._calls) >= self._most_open:
                 await asyncio.wait(self._calls, return_when=asyncio.FIRST_COMPLETED)
-            task = asyncio.create_task(self._place(demand))
-            self._calls.add(task)
-            task.add_done_callback(self._calls.discard)
+            start_task(self._place(demand), self._calls)
 
     async def until_responded(self) -> None:
         """Wait until the calls that are in progress now have ended, with all their retries."""
@@ -75,10 +74,7 @@ class Clients:
         if self._calls:
             _, pending = await asyncio.wait(self._calls, timeout=limit_s)
             self._run.acks.without_response += len(pending)
-        left = [*self._calls, *self._patience]
-        for task in left:
-            task.cancel()
-        await asyncio.gather(*left, return_exceptions=True)
+        await end_tasks(self._calls | self._patience)
 
     async def _place(self, demand: Demand) -> None:
         acks = self._run.acks
@@ -104,9 +100,7 @@ class Clients:
         acks.placed[job_id] = (demand.client_id, f"place-{name}")
         if self._settling:
             return
-        patience = asyncio.create_task(self._give_up(demand, job_id, name))
-        self._patience.add(patience)
-        patience.add_done_callback(self._patience.discard)
+        start_task(self._give_up(demand, job_id, name), self._patience)
 
     async def _request(self, demand: Demand, name: str, spec: job_pb.JobSpec) -> str:
         """Place a job, some with a quote first; return its id."""

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Coroutine
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-import grpc
 import numpy as np
 
 from dispatcher.core.times import timestamp
+from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP, key_of, ordered, stop_of
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
@@ -22,15 +20,16 @@ from load_tests.load.people.audit import without_ids
 from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.run_context import RunContext
 from load_tests.research.cities.city import CityPoint
+from services.calls.errors import CODE_OF_NUMBER
 from services.client import CallError, Server
 from services.client.connection import Connection
 from services.client.courier_stream import CourierStream
 from services.client.messages import new_request_id
 from services.client.outbox import Outbox
+from services.runtime.tasks import start_task, wait_for
 
 # Market seconds after which a courier with a restricted account tries to go online again.
 RETRY_S = (300.0, 900.0)
-HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP, job_pb.JOB_STATE_PICKED_UP)
 # Kinds of messages in words.
 KINDS = {
     "locations": "location update",
@@ -40,7 +39,6 @@ KINDS = {
     "go_online": "online request",
     "go_offline": "offline request",
 }
-CODE_NAMES = {code.value[0]: code.name for code in grpc.StatusCode}
 SEND_EVERY_S = 1.0
 
 
@@ -158,9 +156,9 @@ class CourierApp:
             case "offer":
                 self._receive_offer(response.offer)
             case "reservation_offer":
-                self._start(self._answer(response.reservation_offer.offer.offer_id))
+                start_task(self._answer(response.reservation_offer.offer.offer_id), self._tasks)
             case "confirmation_request":
-                self._start(self._confirm(response.confirmation_request.job_id))
+                start_task(self._confirm(response.confirmation_request.job_id), self._tasks)
             case "change" if response.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
                 self._accept_change(response.change)
             case "job":
@@ -194,7 +192,7 @@ class CourierApp:
         tally.offers += 1
         tally.offers_doubled += offer.offer_id in tally.offers_seen
         tally.offers_seen.add(offer.offer_id)
-        self._start(self._answer(offer.offer_id))
+        start_task(self._answer(offer.offer_id), self._tasks)
 
     async def _answer(self, offer_id: str) -> None:
         drawn, habits = self._rng.random(), self._run.habits
@@ -220,10 +218,10 @@ class CourierApp:
     def _receive_notice(self, notice: pb.Notice) -> None:
         if notice.HasField("nudge"):
             if self._rng.random() < self._run.habits.follow_share:
-                self._start(self._follow_nudge(notice.nudge))
+                start_task(self._follow_nudge(notice.nudge), self._tasks)
         elif notice.HasField("contest_by_time"):  # Only decisions about an account can be contested here.
             self._run.on_standing_decision(notice.decision_id, self.courier_id)
-            self._start(self._try_again())
+            start_task(self._try_again(), self._tasks)
         elif not notice.decision_id:
             self._online = False
 
@@ -240,11 +238,6 @@ class CourierApp:
         await self._run.clock.sleep_until(self._run.clock.seconds() + self._rng.uniform(*RETRY_S))
         if not self._online and not self._leaving and self._stream.is_connected:
             self._go_online()
-
-    def _start(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
 
     # --- jobs
 
@@ -321,9 +314,7 @@ class CourierApp:
         self._drive = Drive(start, end, now, now + city.leg(start, end, now).seconds * self._pace)
         while (left_s := self._drive.until_s - clock.seconds()) > 0 and self._is_next(stop):
             self._plan_changed.clear()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(left_s / clock.speed):
-                    await self._plan_changed.wait()
+            await wait_for(self._plan_changed, left_s / clock.speed)
 
 
 class StreamRecord:
@@ -351,7 +342,7 @@ class StreamRecord:
         """Record a refusal."""
         sent = self._sent_at.pop(id(message), None)
         if self._run.timing is not None and sent is not None:
-            self._run.timing.failed(sent[0], CODE_NAMES[refusal.status.code])
+            self._run.timing.failed(sent[0], CODE_OF_NUMBER[refusal.status.code].name)
         kind = KINDS.get(str(message.WhichOneof("message")), "message")
         self._run.tally.refusals[kind, without_ids(refusal.status.message)] += 1
 

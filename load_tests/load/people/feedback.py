@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Coroutine
-from typing import Any, TypeVar
+from collections.abc import Awaitable
+from typing import TypeVar
 
 import grpc
 import numpy as np
@@ -18,6 +18,7 @@ from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.people import CUT, People, retries
 from load_tests.load.people.wallet import Wallet
 from services.client import AsyncCourierClient, AsyncRiderClient, CallError, Unavailable
+from services.runtime.tasks import end_tasks, start_task
 
 T = TypeVar("T")
 # Shares of jobs that are rated and tipped, and shares of 1 to 5 stars. Most ratings on such platforms are fives.
@@ -53,23 +54,16 @@ class Feedback:
         """Let the client and the courier of a completed job rate, tip and contest. Ignore jobs of earlier runs."""
         if job.job_id in self._acks.placed:
             client_id, _ = self._acks.placed[job.job_id]
-            self._start(self._after(job.job_id, client_id, courier_id))
+            start_task(self._after(job.job_id, client_id, courier_id), self._tasks)
 
     def standing_decided(self, decision_id: str, courier_id: str) -> None:
         """Let a courier contest a decision about their account."""
         if self._rng.random() < CONTESTS:
-            self._start(self._contest_standing(decision_id, courier_id))
-
-    def _start(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+            start_task(self._contest_standing(decision_id, courier_id), self._tasks)
 
     async def stop(self) -> None:
         """Stop all feedback that is still to come."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await end_tasks(self._tasks)
 
     async def decide_reviews(self) -> None:
         """Let reviewers claim, read and decide reviews, until cancelled."""

@@ -26,6 +26,7 @@ from load_tests.load.people.run_context import RunContext
 from load_tests.load.people.wallet import Wallet
 from load_tests.research.cities.city import City, CityPoint
 from services.client import CallError, Server
+from services.runtime.tasks import end_tasks
 
 POLL_S = 0.1
 FIRST_CLOCK_CHECK_S = 0.5
@@ -137,7 +138,7 @@ class LoadScenario:
         """The number of couriers at work."""
         return len(self._apps)
 
-    async def run_until(self, end: Coroutine[Any, Any, None], *others: Coroutine[Any, Any, None]) -> None:
+    async def run_until(self, end: Coroutine[Any, Any, object], *others: Coroutine[Any, Any, None]) -> None:
         """Run ``end`` and the others, until ``end`` returns; then cancel the others.
 
         Raises the error of any client, courier or other task that fails before.
@@ -150,9 +151,7 @@ class LoadScenario:
                 for task in done:
                     task.result()
         finally:
-            for task in (ending, *tasks):
-                task.cancel()
-            await asyncio.gather(ending, *tasks, return_exceptions=True)
+            await end_tasks((ending, *tasks))
 
     async def until_placed(self, limit_s: float | None) -> None:
         """Wait until the city's last job is placed, at most this many wall-clock seconds."""
@@ -233,9 +232,7 @@ class LoadScenario:
 
     async def close(self) -> None:
         """Stop everyone and close the connections."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await end_tasks(self._tasks)
         for channel in self.channels:
             await channel.close()
 
@@ -269,6 +266,4 @@ class LoadScenario:
                 raise
         finally:
             self._apps.remove(app)
-            for task in working:
-                task.cancel()
-            await asyncio.gather(*working, return_exceptions=True)
+            await end_tasks(working)

@@ -9,6 +9,7 @@ import asyncio
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
+from functools import cached_property
 from pathlib import Path
 
 from nats.aio.client import Client
@@ -42,7 +43,6 @@ class LocalCluster:
         self.nats = LocalNats(folder / "nats", nats_servers, advertises=False)
         self.edges: dict[str, ServerProcess] = {}
         self.workers: dict[str, ServerProcess] = {}
-        self._wallet: Wallet | None = None
         self.replication: ReplicatedPostgres | None = None
 
     @property
@@ -50,12 +50,10 @@ class LocalCluster:
         """The primary of the database."""
         return self._first_postgres if self.replication is None else self.replication.primary
 
-    @property
+    @cached_property
     def wallet(self) -> Wallet:
         """Tokens that all edges accept, signed with their key for development."""
-        if self._wallet is None:
-            self._wallet = Wallet(development_issuer(self.folder))
-        return self._wallet
+        return Wallet(development_issuer(self.folder))
 
     def market_wallet(self, market_id: str) -> Wallet:
         """Return a wallet whose calls are addressed to this market."""

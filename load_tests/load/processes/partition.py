@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from load_tests.load.processes.cluster import LocalCluster
+from services.runtime.tasks import end_tasks
 
 
 class Wire:
@@ -59,9 +60,7 @@ class Wire:
     async def close(self) -> None:
         """End all connections."""
         self._server.close()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await end_tasks(self._tasks)
         for sink in self._sinks:
             sink.transport.abort()
         await asyncio.gather(*(sink.wait_closed() for sink in self._sinks), return_exceptions=True)

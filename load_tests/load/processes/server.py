@@ -13,7 +13,7 @@ import sys
 import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import ClassVar
 
@@ -51,7 +51,6 @@ class ServerProcess:
         self.data_dir = data_dir
         self.output = output
         self._process: asyncio.subprocess.Process | None = None
-        self._wallet: Wallet | None = None
         self.grpc_port = 0
         self.http_port = 0
 
@@ -60,13 +59,11 @@ class ServerProcess:
         """The gRPC address."""
         return f"127.0.0.1:{self.grpc_port}"
 
-    @property
+    @cached_property
     def wallet(self) -> Wallet:
         """Tokens that the server accepts, signed with its key for development."""
-        if self._wallet is None:
-            assert self.data_dir is not None, "the key is in the data directory"
-            self._wallet = Wallet(development_issuer(self.data_dir))
-        return self._wallet
+        assert self.data_dir is not None, "the key is in the data directory"
+        return Wallet(development_issuer(self.data_dir))
 
     @property
     def running(self) -> bool:

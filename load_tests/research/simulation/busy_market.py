@@ -12,7 +12,6 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
-from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.times import SECOND
 from dispatcher.explain.decisions import explain
 from dispatcher.market import Market, PositionDelta, queries
@@ -31,6 +30,7 @@ from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoO
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
 from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetPolicyRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
+from load_tests.research.simulation.engine import SECRET
 from matching.solve.round import solve
 
 # A Friday, 18:00 UTC.
@@ -38,8 +38,6 @@ START_US = 1_795_197_600 * SECOND
 CENTRE, SPREAD = (40.75, -73.98), (0.015, 0.012)
 ROUND_S = 2.0
 QUIET_SHARE = 0.35
-# A constant, so that the same seed gives the same log.
-SECRET = bytes(range(SECRET_BYTES))
 # The probabilities of people's actions.
 DECLINES, IGNORES, CANCELS, RELEASES = 0.05, 0.02, 0.04, 0.01
 CLIENT_RATES, COURIER_RATES, TIPS, QUOTES = 0.6, 0.3, 0.2, 0.25

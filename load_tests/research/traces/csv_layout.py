@@ -12,11 +12,11 @@ from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
+from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from geo.units import Ints
 from load_tests.research.traces.csv_tables import plain_name
-from load_tests.research.traces.errors import TraceError
+from load_tests.research.traces.errors import TraceError, reading_settings
 from load_tests.research.traces.schema import REQUESTS, SHIFTS
 from load_tests.research.traces.time_columns import iso_times
 
@@ -86,13 +86,8 @@ def read_layout(path: Path) -> Layout:
     file = layout_path(path)
     if not file.exists():
         return Layout()
-    try:
+    with reading_settings(file):
         return Layout.model_validate(tomllib.loads(file.read_text("utf-8-sig")))
-    except ValidationError as error:
-        wrong = "; ".join(f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
-        raise TraceError(f"{file}: {wrong}") from error
-    except (OSError, ValueError, RecursionError) as error:
-        raise TraceError(f"{file}: {error}") from error
 
 
 def renamed(path: Path, table: pa.Table, origins: Mapping[str, Origin]) -> pa.Table:

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from pydantic import ValidationError
+
 from services.cli.failures import FAILED, USAGE, fail, reported
 
 
@@ -21,6 +23,18 @@ class ExperimentError(ValueError):
 
 class ClusterError(ExperimentError):
     """A Ray cluster cannot be used. The message says why, and what to do."""
+
+
+@contextmanager
+def reading_settings(origin: object) -> Iterator[None]:
+    """Raise a TraceError that names ``origin`` and the fields if the block cannot read or validate a TOML file."""
+    try:
+        yield
+    except ValidationError as error:
+        wrong = "; ".join(f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
+        raise TraceError(f"{origin}: {wrong}") from error
+    except (OSError, ValueError, RecursionError) as error:  # ValueError: not TOML, or a number with too many digits
+        raise TraceError(f"{origin}: {error}") from error
 
 
 @contextmanager

@@ -67,7 +67,6 @@ class Parameters:
     pickup_service: float
     dropoff_service: float
     target_click_to_door: float
-    maximum_click_to_door: float
     pay_per_order: float
     guaranteed_pay_per_hour: float
 
@@ -183,7 +182,6 @@ def _parameters(path: Path) -> Parameters:
         pickup_service=row.number("pickup service minutes", 0, 1_440),
         dropoff_service=row.number("dropoff service minutes", 0, 1_440),
         target_click_to_door=row.number("target click-to-door", 0),
-        maximum_click_to_door=row.number("maximum click-to-door", 0),
         pay_per_order=row.number("pay per order", 0, 1_000_000),
         guaranteed_pay_per_hour=row.number("guaranteed pay per hour", 0, 1_000_000),
     )

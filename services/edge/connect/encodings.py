@@ -13,7 +13,7 @@ from aiohttp import web
 from google.protobuf.json_format import MessageToJson, ParseDict, ParseError
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import descriptor_of
+from dispatcher.core.messages import descriptor_of, unique_keys
 from dispatcher.core.validation import Violation
 from dispatcher.core.validation.json_values import json_violations, known_fields
 from gig.v1.policy_pb2 import Policy
@@ -54,20 +54,13 @@ def parse(text: str, into: Message) -> list[Violation]:
 
 def _load(text: str) -> dict[str, Any]:
     try:
-        content = json.loads(text, object_pairs_hook=_unique_keys, parse_constant=_refuse_constant, parse_int=_integer)
+        content = json.loads(text, object_pairs_hook=unique_keys, parse_constant=_refuse_constant, parse_int=_integer)
     except RecursionError:
         raise NotJson("objects and lists are nested too deeply") from None
     except ValueError as error:
         raise NotJson(str(error)) from error
     if not isinstance(content, dict):
         raise NotJson("it must be an object")
-    return content
-
-
-def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    content = dict(pairs)
-    if len(content) < len(pairs):
-        raise ValueError("an object has the same key twice")
     return content
 
 

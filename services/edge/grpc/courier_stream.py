@@ -19,6 +19,7 @@ from services.calls.worker import CourierConnection, MarketCalls
 from services.edge.admit import NO_ORIGIN, AdmissionControl, Origin, decode, invalid_status, position_count
 from services.edge.limits.bulkheads import RETRY_S
 from services.edge.limits.limits import BYTES_PER_CALL
+from services.runtime.tasks import time_limit
 
 # The highest message number that the contract allows.
 MAX_NUMBER = 1_000_000_000_000
@@ -127,11 +128,8 @@ class CourierStream:
             self._connection.close()
 
     async def _read_hello(self) -> Call[pb.Hello]:
-        try:
-            async with asyncio.timeout(HELLO_LIMIT_S):
-                data = await self._context.read() or b""
-        except TimeoutError:
-            raise InvalidField("hello", f"must be sent within {HELLO_LIMIT_S:g} s") from None
+        async with time_limit(HELLO_LIMIT_S, lambda: InvalidField("hello", f"must be sent within {HELLO_LIMIT_S:g} s")):
+            data = await self._context.read() or b""
         return self._admission.admit_hello(self._method, self._caller, self._origin, data)
 
     async def _relay(self) -> None:

@@ -16,12 +16,12 @@ from grpc_reflection.v1alpha import reflection, reflection_pb2
 from dispatcher.core.errors import Exhausted
 from services.calls import errors
 from services.edge.admit import InvalidRequest, read_binary
+from services.edge.grpc.handlers import Context
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
 # --- Limits by address
 
 M = TypeVar("M", bound=Message)
-Context = grpc.aio.ServicerContext[Any, Any]
 # The size limit of a message in bytes. Health and reflection requests hold only a name.
 LARGEST_MESSAGE = 4 * 1024
 TOO_LARGE = errors.invalid([], f"a message to health or reflection must have at most {LARGEST_MESSAGE} bytes")

@@ -26,6 +26,7 @@ from pmtiles.tile import (
     zxy_to_tileid,
 )
 
+from geo.units import E7
 from services.local.roads import street_tiles_of
 from services.runtime.market_settings import settings_of_markets
 from services.runtime.settings import Settings, SettingsError, position_of
@@ -33,7 +34,6 @@ from services.runtime.settings import Settings, SettingsError, position_of
 # --- PMTiles files (version 3)
 
 HEADER_BYTES = 127
-E7 = 1e7
 # The most levels of nested tile directories that a lookup follows.
 MAX_DEPTH = 4
 # How many directories are cached. Each has up to a few thousand entries.

@@ -17,7 +17,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import last_handover, part_of_courier
 from dispatcher.market.job_model.stops import FIRST, route_of
 from dispatcher.market.state.couriers import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
-from dispatcher.money.ledger import WORKERS
+from dispatcher.money.ledger import EXPENSE, TIP, WORKERS
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -29,7 +29,6 @@ from gig.v1.types_pb2 import Reason
 # --- Lines and totals
 
 NOTHING = timedelta()
-TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
 
 
 @dataclass(frozen=True, slots=True)

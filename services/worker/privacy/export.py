@@ -43,7 +43,7 @@ from gig.v1.types_pb2 import Reason
 from services.worker.host.devices import devices_of
 from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
-from services.worker.privacy.courier_trail import CourierTrail
+from services.worker.privacy.courier_trail import CourierTrail, Row
 from services.worker.privacy.export_schema import SCHEMA_FILE, schema
 from services.worker.privacy.media_types import media_type_of
 
@@ -56,7 +56,6 @@ ROUND_TAG = events_pb.Event(round_settled=events_pb.RoundSettled()).SerializeToS
 OF_SERIES = bodies_with("series")
 PHASES = ("offline", "waiting", "to_pickup", "at_pickup", "with_job")
 
-Row = dict[str, Any]
 
 # Limits how many archives are built at the same time, because each uses a connection to the database.
 _building = asyncio.Semaphore(2)

@@ -27,7 +27,7 @@ from dispatcher.measures.declaration import Value
 from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.records.records import Records
 from geo.positions.cells import cell_at, cell_name, outline_of
-from geo.units import Ints
+from geo.units import E7, Ints
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -43,7 +43,6 @@ KNOWN_OUTLINES = 10_000
 # States in which the page draws a job at its pickup. Later it draws only the courier.
 WAITING, TAKEN = ("queued", "offered"), ("assigned", "at_pickup")
 AT_PICKUP = frozenset({*WAITING, *TAKEN})
-E7 = 1e7
 # The largest integer up to which a double represents every integer exactly.
 MAX_EXACT = 2**53 - 1
 

@@ -9,9 +9,9 @@ from importlib import resources
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from load_tests.research.traces.errors import TraceError
+from load_tests.research.traces.errors import TraceError, reading_settings
 
 Share = Annotated[float, Field(ge=0.0, le=1.0)]
 Positive = Annotated[float, Field(gt=0.0)]
@@ -304,10 +304,5 @@ def _merged(first: Any, second: Any) -> Any:
 
 def parse(text: str, origin: str) -> Behaviour:
     """Parse TOML. ``origin``: the name for error messages. Raises TraceError."""
-    try:
+    with reading_settings(origin):
         return Behaviour.model_validate(tomllib.loads(text))
-    except ValidationError as error:
-        wrong = "; ".join(f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
-        raise TraceError(f"{origin}: {wrong}") from error
-    except (ValueError, RecursionError) as error:  # Not TOML, or a number with too many digits.
-        raise TraceError(f"{origin}: {error}") from error

@@ -10,6 +10,7 @@ from typing import Any
 import pyarrow as pa
 
 from dispatcher.core.times import SECOND, event_occurred_us, set_time, span
+from dispatcher.measures.records.jobs import JOB_KINDS
 from dispatcher.money.prices import add_waiting
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -17,7 +18,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.traces.columns import BATCH_ROWS
 from load_tests.research.traces.errors import TraceError
-from load_tests.research.traces.formats.logged import KINDS, LoggedActions, LoggedCouriers, jobs_table
+from load_tests.research.traces.formats.logged import LoggedActions, LoggedCouriers, jobs_table
 from load_tests.research.traces.request_stops import stops_of_jobs
 from load_tests.research.traces.schema import STOPS, Tally
 from load_tests.research.traces.source import Format, Plane, ReadOptions, Source, TraceMetadata
@@ -159,7 +160,7 @@ class _Log:
         self.actions.quote(body.job, self.now_us)
 
     def _job_placed(self, body: events_pb.JobPlaced) -> None:
-        if body.job.kind not in KINDS or not body.job.stops:
+        if body.job.kind not in JOB_KINDS or not body.job.stops:
             raise ValueError(f"job {body.job.job_id!r} has an unknown kind or no stops")
         self.quoted.discard(body.job.job_id)
         self.live[body.job.job_id] = body.job

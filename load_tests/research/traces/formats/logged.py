@@ -10,8 +10,8 @@ import pyarrow as pa
 
 from dispatcher.core.messages import name_or_number, value_names
 from dispatcher.core.times import SECOND, micros, span
+from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES
 from geo.units import from_e7
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -31,8 +31,6 @@ from load_tests.research.traces.actions import (
 from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS, table_of, table_of_rows
 
 # --- Jobs
-
-KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
 
 
 def jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
@@ -67,7 +65,7 @@ def _demand(job: job_pb.Job) -> dict[str, Any]:
     Raises LookupError for a job without stops, or of an unknown kind.
     """
     dropoff = next((stop for stop in job.stops if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF), job.stops[-1])
-    return {"kind": KINDS[job.kind], "persons": job.stops[0].loaded.persons} | {
+    return {"kind": JOB_KINDS[job.kind], "persons": job.stops[0].loaded.persons} | {
         f"{end}_{axis}": getattr(stop.place.position, axis)
         for end, stop in (("pickup", job.stops[0]), ("dropoff", dropoff))
         for axis in ("latitude", "longitude")
@@ -184,7 +182,6 @@ class LoggedActions:
 # --- Couriers
 
 VEHICLE_NAMES = {value: name for value, name in value_names(types_pb.VehicleType).items() if value}
-OUTCOMES = value_names(courier_pb.OfferOutcome)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ import numpy.typing as npt
 import pyarrow as pa
 
 from geo.units import Floats
+from load_tests.research.traces.checks import Keys
 from load_tests.research.traces.columns import dollars, floats
 
 ZONES = ("PULocationID", "DOLocationID")
@@ -97,8 +98,6 @@ GREEN_COLUMNS = (_taxi("lpep_", ZONES), _taxi("lpep_", COORDINATES))
 
 
 # --- Reversed fares
-
-Keys = npt.NDArray[np.uint64]
 
 
 @dataclass(frozen=True, slots=True)
