@@ -254,6 +254,59 @@ async def test_a_report_whose_response_is_lost_counts_once(shift: Shift) -> None
     await expect(phone.alerts).not_to_contain_text("refused")
 
 
+@pytest.mark.parametrize(
+    ("status", "cause", "remedy"),
+    [
+        (413, "too large", "Send a smaller picture"),
+        (None, "breaking off", "Send a smaller picture"),
+        (403, "error 403", "Send a new photo"),
+        (502, "error 502", ""),
+        (200, "error 200", ""),
+    ],
+)
+async def test_a_photo_that_a_proxy_refuses_stays_and_holds_up_no_other_job(
+    shift: Shift, status: int | None, cause: str, remedy: str
+) -> None:
+    async def proxy(route: Route) -> None:
+        if len(route.request.post_data or "") < 10_000:
+            await route.continue_()
+        else:
+            await (route.fulfill(status=status, content_type="text/html", body="<p>No") if status else route.abort())
+
+    phone, page, job = shift.phone, shift.phone.page, await shift.accepted(proof="PROOF_KIND_PHOTO")
+    await page.route("**/AddProof", proxy)
+    await phone.do_next_stop()
+    await phone.do_next_stop()
+    await expect(phone.alerts).to_contain_text(cause)
+    other = await shift.assigned()
+    await page.reload()
+    await phone.do_next_stop()
+    await phone.do_next_stop()
+    await expect(phone.unsent).to_have_text("2 reports wait on this phone.")
+    assert (await shift.operator.job(other)).state == job_pb2.JOB_STATE_COMPLETED
+    await check_accessible(page)
+    if remedy:
+        await phone.alerts.get_by_role("button", name=remedy).tap()
+    else:
+        await page.unroute("**/AddProof")
+        await page.reload()
+    if "new" in remedy:
+        photo = {"name": "door.png", "mimeType": "image/png", "buffer": await page.locator("#connection").screenshot()}
+        await page.get_by_label("Take a photo").set_input_files(photo)
+        await page.get_by_role("dialog").get_by_role("button", name=remedy).tap()
+    await expect(page.locator("#main")).to_be_visible()
+    done = await shift.result(job)
+    assert (done.state, len(done.proofs), done.money.held_minor_units) == (job_pb2.JOB_STATE_COMPLETED, 1, 0)
+    await expect(phone.alerts).not_to_contain_text(cause)
+
+
+async def test_the_page_tells_a_failing_server_from_a_lost_connection(shift: Shift) -> None:
+    await shift.accepted()
+    await shift.phone.page.route("**/api/**", lambda route: route.fulfill(status=502, body="Bad gateway"))
+    await shift.phone.arrive()
+    await expect(shift.phone.unsent).to_contain_text("(error 502). The page keeps trying. 1 report waits")
+
+
 async def test_a_wrong_code_holds_the_later_reports_until_it_is_corrected(shift: Shift) -> None:
     phone, job = shift.phone, await shift.accepted(needs_pickup_code=True, proof="PROOF_KIND_SIGNATURE")
     await phone.lose_network()

@@ -15,6 +15,7 @@ import {
 import * as outbox from "/assets/courier/outbox.js";
 import * as shift from "/assets/courier/shift.js";
 import { laterVisit, visitCard, visitControls, visitsOf, wrongCodeCard } from "/assets/courier/stops.js";
+import { stuckCard } from "/assets/courier/stuck_reports.js";
 import { inMarket, marketInAddress } from "/assets/shared/calls.js";
 import { $, attempting, button, el, icon, iconButton, showItems } from "/assets/shared/elements.js";
 import { capital, epoch, moment, timestamp, vehicleName } from "/assets/shared/formats.js";
@@ -161,6 +162,8 @@ function openQuestion({ offer, jobs = [] }) {
     .sort((a, b) => epoch(a.subject.expireTime) - epoch(b.subject.expireTime))[0];
 }
 
+const stuckReports = () => outbox.entries.filter((entry) => entry.method && outbox.stuck.has(entry));
+
 function drawAlerts(isOnline) {
   const isStale = state.work.livePosition?.stale && !link.isAway;
   show(
@@ -168,6 +171,7 @@ function drawAlerts(isOnline) {
     ...outbox.entries
       .filter(({ hasWrongCode }) => hasWrongCode)
       .map((entry) => [entry.key, null, () => wrongCodeCard(entry)]),
+    ...stuckReports().map((entry) => [`stuck ${entry.key}`, outbox.stuck.get(entry).status, () => stuckCard(entry)]),
     isOnline &&
       (device.place.problem
         ? warning(device.place.problem)
@@ -178,7 +182,10 @@ function drawAlerts(isOnline) {
   );
   const count = outbox.entries.filter(({ method }) => method).length;
   const waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
-  const text = [link.isAway && gettext("No connection."), count && waiting].filter(Boolean).join(" ");
+  const cause = link.status
+    ? gettext("The server is not available (error {status}). The page keeps trying.", { status: link.status })
+    : gettext("No connection.");
+  const text = [link.isAway && cause, count && waiting].filter(Boolean).join(" ");
   if ($("unsent").textContent !== text) $("unsent").textContent = text;
   $("unsent").className = link.isAway ? "notice warn" : "quiet";
 }
@@ -282,6 +289,7 @@ function draw() {
       ...toConfirm.map(({ jobId }) => jobId),
       ...reservationOffers.map(({ offerId }) => offerId),
       ...wrongCodes,
+      ...stuckReports().map(({ key }) => key),
       ...state.notices.map(({ time }) => time),
     ].filter(Boolean),
   );

@@ -7,23 +7,36 @@ const PHOTO_MS = 180_000;
 const CALL_MS = 20_000;
 // A batch of this many positions fits into one request.
 const BATCH = 500;
-// Errors after which the same request can succeed. A response without a code comes from a proxy.
-const PASSING = [undefined, "unavailable", "deadline_exceeded", "resource_exhausted", "unauthenticated"];
+const FEWEST_POSITIONS = 20;
+// Other jobs wait this long for an entry that is being sent.
+const PATIENCE_MS = 10_000;
+// The pause before a stuck entry is sent again. It doubles each time, up to the longest one.
+const FIRST_PAUSE_MS = 4000;
+const LONGEST_PAUSE_MS = 120_000;
+// The codes with which the market itself refuses a request for good. After any other error, the entry stays.
+const FINAL = ["invalid_argument", "failed_precondition", "not_found", "already_exists", "permission_denied"];
 const STORE = "records";
 const STATE = "state";
 
 /**
- * The entries, in the order in which they leave. Each has `positions`, or a `method` and its `request`.
+ * The entries, which leave in order for each job. Each has `positions`, or a `method` and its `request`.
  *
  * `isSent`: the server has carried it out. It stays until the page has read the resulting state, and its request id
  * makes a repetition harmless. `hasWrongCode`: it waits for the right code, and holds up the later entries about its
  * `jobId`.
  */
 export let entries = [];
+/**
+ * The entries that fail although the server responds to other calls. Each has the HTTP `status` (none if the transfer
+ * broke off), its `pauseMs` and the `retryTime`.
+ */
+export const stuck = new WeakMap();
+const sending = new Set();
+// How many positions leave in one request. It shrinks if a proxy refuses that many.
+let positionsAtOnce = BATCH;
 let database;
 let courierId;
 let lastKey = 0;
-let sending = null;
 
 const resultOf = (request) =>
   new Promise((resolve, reject) => {
@@ -98,7 +111,7 @@ export async function add(method, request, about = {}) {
  */
 export function addPosition({ latitude, longitude }) {
   const last = entries.at(-1);
-  if (!last?.positions || last === sending || last.positions.length === BATCH)
+  if (!last?.positions || sending.has(last) || last.positions.length === BATCH)
     entries.push({ key: ++lastKey, positions: [] });
   entries.at(-1).positions.push({ latitude, longitude, time: Date.now() });
   return keep(entries.at(-1));
@@ -129,53 +142,93 @@ export function correctCode(entry, code) {
   return keep(entry);
 }
 
+/** End the pause of a stuck entry. ``content``: another image for a proof. The reports after it keep their times. */
+export async function retry(entry, content) {
+  if (!stuck.has(entry)) return;
+  stuck.get(entry).retryTime = 0;
+  if (!content) return;
+  entry.request = { ...entry.request, requestId: requestId(), content };
+  await keep(entry);
+}
+
 /** Remove a report, and the later ones about its job. */
 export const discard = (entry) => remove(entries.filter(({ key, jobId }) => key >= entry.key && jobId === entry.jobId));
 
-/** Return whether an entry is held back by an earlier report. ``heldJobs``: the ids of the jobs with such reports. */
-function isHeld(entry, heldJobs) {
-  // The end of the shift would take a job from the courier whose pickup the server does not know yet.
-  if (entry.method === "GoOffline" && heldJobs.size) return true;
-  return heldJobs.has(entry.jobId);
-}
+/** Return the courier's work, as the response of GetCourier. */
+export const readWork = () =>
+  call("GetCourier").catch((problem) => {
+    if (problem.code === "not_found") return {}; // never online yet
+    throw problem;
+  });
 
 async function deliver(entry) {
   if (entry.positions) {
-    await call("ReportLocations", { locations: batchOf(entry.positions) });
+    while (entry.positions.length) {
+      const positions = entry.positions.slice(0, positionsAtOnce);
+      await call("ReportLocations", { locations: batchOf(positions) });
+      entry.positions.splice(0, positions.length);
+    }
     await remove([entry]);
   } else {
     await call(entry.method, entry.request);
     entry.isSent = true;
   }
+  stuck.delete(entry);
 }
 
-/** Keep or drop an entry that the server has not accepted. Returns whether later reports about its job must wait. */
-async function handleProblem(entry, problem, refused) {
-  const reason = reasonOf(problem);
-  if (reason === "TOO_MANY_CODES") return true;
-  if (PASSING.includes(problem.code)) throw problem;
-  if (reason === "WRONG_CODE") entry.hasWrongCode = true;
-  if (entry.jobId) await refused(entry, problem);
-  await (entry.hasWrongCode ? keep(entry) : remove([entry]));
-  return reason === "WRONG_CODE";
+/** Return whether the market has refused an entry for good. If it cannot use an image, another one can replace it. */
+const isFinal = ({ method }, { code }) =>
+  FINAL.includes(code) && !(method === "AddProof" && code === "invalid_argument");
+
+function postpone(entry, { status }) {
+  const pauseMs = stuck.has(entry) ? Math.min(2 * stuck.get(entry).pauseMs, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS;
+  stuck.set(entry, { status, pauseMs, retryTime: performance.now() + pauseMs });
+  if (entry.positions) positionsAtOnce = Math.max(Math.floor(positionsAtOnce / 2), FEWEST_POSITIONS);
+}
+
+/** Send an entry, and keep or drop it if that fails. Throws if all entries must wait. */
+async function attempt(entry, refused, hasFailed = stuck.has(entry)) {
+  try {
+    await deliver(entry);
+  } catch (problem) {
+    const reason = reasonOf(problem);
+    if (reason === "TOO_MANY_CODES") return;
+    // A limit on positions passes soon, and the server needs them to believe the reports.
+    if (entry.positions && problem.status === 429) throw problem;
+    if (!isFinal(entry, problem)) {
+      await readWork(); // if this small call fails too, the cause is not the entry
+      return hasFailed ? postpone(entry, problem) : attempt(entry, refused, true);
+    }
+    stuck.delete(entry);
+    entry.hasWrongCode = reason === "WRONG_CODE";
+    if (entry.jobId) await refused(entry, problem);
+    await (entry.hasWrongCode ? keep(entry) : remove([entry]));
+  }
+}
+
+/** Return whether an entry must wait: for a code, a response or a pause, or for an earlier entry about its job. */
+function isHeld(entry) {
+  if (entry.hasWrongCode || sending.has(entry) || stuck.get(entry)?.retryTime > performance.now()) return true;
+  const earlier = entries.filter(({ key, isSent }) => key < entry.key && !isSent);
+  if (entry.positions) return earlier.some(({ positions }) => positions);
+  // The end of the shift would take a job from the courier whose pickup the server does not know yet.
+  return earlier.some(({ jobId }) => jobId && (jobId === entry.jobId || entry.method === "GoOffline"));
 }
 
 /**
- * Send the entries in order. ``refused(entry, problem)``: runs for a report that the server refuses. Throws if the rest
- * must wait.
+ * Send the entries in order, except those that must wait. ``refused(entry, problem)``: runs for a report that the market
+ * refuses. Throws if the server cannot be reached.
  */
 export async function flush(refused) {
-  const heldJobs = new Set();
   for (const entry of [...entries]) {
-    if (entry.hasWrongCode) heldJobs.add(entry.jobId);
-    if (entry.isSent || isHeld(entry, heldJobs) || !entries.includes(entry)) continue;
-    sending = entry;
-    try {
-      await deliver(entry);
-    } catch (problem) {
-      if (await handleProblem(entry, problem, refused)) heldJobs.add(entry.jobId);
-    } finally {
-      sending = null;
-    }
+    if (entry.isSent || !entries.includes(entry) || isHeld(entry)) continue;
+    sending.add(entry);
+    await Promise.race([
+      attempt(entry, refused).finally(() => sending.delete(entry)),
+      new Promise((resolve) => {
+        setTimeout(resolve, PATIENCE_MS);
+      }),
+    ]);
+    if (sending.has(entry)) await readWork(); // on a dead connection, the rest keeps its order
   }
 }

@@ -37,8 +37,11 @@ export const state = {
   resumeToken: "",
   lastReceived: "0",
 };
-/** `isAway`: the last attempt to reach the server has failed. `isElsewhere`: another phone or window has taken over. */
-export const link = { isAway: false, hasStream: false, isElsewhere: false };
+/**
+ * `isAway`: the last attempt to reach the server has failed. `status`: the HTTP status of that failure, if a response
+ * came. `isElsewhere`: another phone or window has taken over.
+ */
+export const link = { isAway: false, status: 0, hasStream: false, isElsewhere: false };
 let courierId;
 let changed;
 let isConnected = false;
@@ -227,10 +230,7 @@ async function readPolicy() {
 
 async function readState() {
   const sent = outbox.entries.filter(({ isSent }) => isSent);
-  const work = await outbox.call("GetCourier").catch((problem) => {
-    if (problem.code === "not_found") return {}; // never online yet
-    throw problem;
-  });
+  const work = await outbox.readWork();
   if (work.livePosition)
     state.behindMs = (epoch(work.livePosition.time) + seconds(work.livePosition.age)) * 1000 - Date.now();
   await labelHandovers(work.jobs ?? []);
@@ -254,8 +254,8 @@ async function readState() {
   readEarnings().catch(() => {}); // the next turn tries again
 }
 
-function setAway(isAway) {
-  link.isAway = isAway;
+function setAway(isAway, status = 0) {
+  Object.assign(link, { isAway, status });
   if (isAway) showConnection("away", gettext("reconnecting…"));
   else if (isConnected) showConnection("live", gettext("connected"));
   else showConnection("", gettext("connecting…"));
@@ -279,8 +279,8 @@ export function sync() {
         await readPolicy();
         await readState();
         setAway(false);
-      } catch {
-        setAway(true);
+      } catch (problem) {
+        setAway(true, problem.status);
       }
     changed();
   };

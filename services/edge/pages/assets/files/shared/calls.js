@@ -112,7 +112,8 @@ export async function readResponse(response) {
     body = { message: text };
   }
   if (response.status === 401) checkViewer();
-  if (!response.ok)
+  // A proxy or the sign-in of a public network can send its own page with the status 200.
+  if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))
     throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {
       status: response.status,
       code: body.code,
