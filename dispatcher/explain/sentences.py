@@ -336,6 +336,8 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     is_courier, currency = person_id == body.courier_id, body.postings.currency_code
     rule = N_("The pay stays the same.") if is_courier else N_("The fare covers only the way to the last served stop.")
     own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
+    if any(leg.line == types_pb.PRICE_LINE_KIND_CANCELLATION for leg in own):
+        rule = N_("Ending a job after the pickup costs at least the cancellation fee.")
     is_pay_held = is_courier and any(leg.held for leg in own)
     lines = "; ".join(
         f"{sentence_of(leg, language)}: "

@@ -66,6 +66,7 @@ SENTENCES = complete(
         pb.REASON_CODE_AT_LEAST: N_("{rule}, at least {amount}"),
         pb.REASON_CODE_AT_MOST: N_("{rule}, at most {amount}"),
         pb.REASON_CODE_DOWN_TO_MINIMUM: N_("{rule}, down to the minimum of {amount}"),
+        pb.REASON_CODE_LEAST_AFTER_PICKUP: N_("at least {amount} after the pickup"),
         # Who is at fault, and who decided.
         pb.REASON_CODE_NOT_ACCEPTED_YET: N_("no courier had accepted the job yet"),
         pb.REASON_CODE_WITHIN_GRACE: N_("the client cancelled within {duration} of the acceptance"),

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from dispatcher.core.reasons import Value, reason
+from dispatcher.core.reasons import Value, money_value, reason
 from dispatcher.core.times import micros, span
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -91,3 +91,26 @@ def consequence(
         if all(wanted == actual for wanted, actual in required) and len(required) > most_conditions:
             best_row, most_conditions = row, len(required)
     return best_row
+
+
+def call_off_fee(rows: Sequence[policy_pb.CancellationRow], job: job_pb.Job) -> int:
+    """Return the least that a client pays who calls a job off after the pickup, in minor units.
+
+    It is the highest fee for the client's fault up to then, whether they cancel or ask an operator to.
+    """
+    states = (*HELD, job_pb.JOB_STATE_PICKED_UP, *([job_pb.JOB_STATE_SCHEDULED] if job.was_reserved else []))
+    found = (
+        consequence(rows, job_pb.Job(kind=job.kind, state=state), by, job_pb.FAULT_CLIENT)
+        for state in states
+        for by in (job_pb.ACTOR_CLIENT, job_pb.ACTOR_OPERATOR)
+    )
+    return max(row.fee_minor_units if row else 0 for row in found)
+
+
+def rest_of_fee(
+    fee: int, charged: Iterable[types_pb.PriceLine], kind: types_pb.PriceLineKind, currency: str
+) -> types_pb.PriceLine:
+    """Return the line that raises the ``charged`` lines to a fee. Its amount is 0 if they reach it."""
+    rest = max(fee - sum(line.minor_units for line in charged), 0)
+    why = reason(types_pb.REASON_CODE_LEAST_AFTER_PICKUP, money_value(fee, currency))
+    return types_pb.PriceLine(kind=kind, minor_units=rest, why=why)

@@ -18,6 +18,7 @@ BASE = types_pb.PRICE_LINE_KIND_BASE
 TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
 # Lines that clients pay to couriers in addition to the fare. They do not count as earnings.
 PASSED_ON = frozenset({TIP, EXPENSE})
+CANCELLATION = types_pb.PRICE_LINE_KIND_CANCELLATION
 CLIENT, COURIER, REVIEWER = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_REVIEWER
 PLATFORM, TAX = types_pb.ACCOUNT_PLATFORM, types_pb.ACCOUNT_TAX
 ACCOUNTS = max(types_pb.Account.values()) + 1
@@ -56,12 +57,17 @@ def failure_after_pickup(
     The client pays the ``charged`` lines, with their tax. The courier gets the full pay. The platform bears the rest.
     """
     fare = sum(line.minor_units for line in charged)
-    tax = tax_inside(fare, tax_basis_points)
+    tax = tax_inside(_taxed(charged), tax_basis_points)
     legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, why_of(line)) for line in charged]
     pay = job.pay.total.minor_units
     legs += _pay_legs(job.pay.lines, job.courier_id)
     legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
     return _postings(job.pay.total.currency_code, legs)
+
+
+def _taxed(charged: Iterable[types_pb.PriceLine]) -> int:
+    """Return the sum of a client's lines that include tax."""
+    return sum(line.minor_units for line in charged if line.kind not in (EXPENSE, CANCELLATION))
 
 
 def handover(job: job_pb.Job, lines: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
@@ -83,8 +89,7 @@ def held(review: transparency_pb.Review, client_id: str, currency: str, tax_basi
 
 def released(review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int) -> types_pb.Postings:
     """Return the postings that release the money of a review. The platform bears what the client does not pay."""
-    untaxed = (EXPENSE, types_pb.PRICE_LINE_KIND_CANCELLATION)
-    fare = sum(line.minor_units for line in review.held_charges if line.kind not in untaxed)
+    fare = _taxed(review.held_charges)
     why = reason(types_pb.REASON_CODE_RELEASED)
     legs = [_leg(CLIENT, client_id, -line.minor_units, line.kind, why) for line in review.held_charges]
     legs += [_leg(COURIER, review.subject_id, line.minor_units, line.kind, why) for line in review.held_pay]
@@ -155,7 +160,7 @@ def cancellation(job: job_pb.Job, courier_id: str, row: policy_pb.CancellationRo
     """Return the postings of a cancellation: the client's fee, shared out, and the courier's compensation."""
     if row is None:
         return None
-    line = types_pb.PRICE_LINE_KIND_CANCELLATION
+    line = CANCELLATION
     share = rounded(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS) if courier_id else 0
     compensation = row.compensation_minor_units if courier_id else 0
     currency = job.fare.total.currency_code

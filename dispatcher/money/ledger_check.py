@@ -11,7 +11,7 @@ from dispatcher.core.events import BODIES, paid_for
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import why_of
 from dispatcher.money.accounts import SETTLEMENT, WRITE_OFF, OpenAccounts, post
-from dispatcher.money.ledger import WORKERS, balance
+from dispatcher.money.ledger import CANCELLATION, WORKERS, balance
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -160,7 +160,7 @@ class LedgerCheck:
                 pay += body.top_up.minor_units
                 yield from _check_amount(f"the client of job {job_id} is charged", -_total(body.postings, CLIENT), fare)
                 yield from _check_amount(f"the courier of job {job_id} is paid", _total(body.postings, COURIER), pay)
-            elif isinstance(body, events_pb.JobFailed) and (charged := -_total(body.postings, CLIENT)) > fare:
+            elif isinstance(body, events_pb.JobFailed) and (charged := _fare_charged(body.postings)) > fare:
                 yield f"the client of job {job_id} is charged {charged}, more than the fare of {fare}"
         if isinstance(body, events_pb.TipAdded):
             given, got = -_total(body.postings, CLIENT), _total(body.postings, COURIER)
@@ -169,6 +169,11 @@ class LedgerCheck:
             spent = body.expense.minor_units
             yield from _check_amount(f"the client of job {body.job_id} refunds", -_total(body.postings, CLIENT), spent)
             yield from _check_amount(f"the courier of job {body.job_id} gets", _total(body.postings, COURIER), spent)
+
+
+def _fare_charged(postings: types_pb.Postings) -> int:
+    """Return what the client pays besides a cancellation fee, which can exceed a low fare."""
+    return -_total(types_pb.Postings(legs=[leg for leg in postings.legs if leg.line != CANCELLATION]), CLIENT)
 
 
 def _total(postings: types_pb.Postings, account: types_pb.Account) -> int:

@@ -42,7 +42,8 @@ from dispatcher.market.travel.disclosure import seen_by_client
 from dispatcher.market.travel.estimates import move_arrival
 from dispatcher.market.travel.roads import lacks_route, measured_leg, priced_profile
 from dispatcher.market.travel.trips import check_price, driven_since_last_stop, fill_trip
-from dispatcher.money.prices import Surge, add_detour, applied_surge, changed_price, price_job, set_prices
+from dispatcher.money.cancellation import call_off_fee, rest_of_fee
+from dispatcher.money.prices import Surge, add_detour, append_line, applied_surge, changed_price, price_job, set_prices
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
@@ -206,6 +207,9 @@ def _price(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point
     fare, pay = changed_price(job.fare, old.fare, new.fare), changed_price(job.pay, old.pay, new.pay)
     for price, tariff in zip((fare, pay), rates, strict=True):
         add_detour(price, tariff, *_detour(state, job, changed, here))
+    if job.state == lifecycle.PICKED_UP:  # a trip that is cut short must not be a cheaper cancellation
+        least = min(call_off_fee(policy.cancellations, job), job.fare.total.minor_units)
+        append_line(fare, rest_of_fee(least, fare.lines, types_pb.PRICE_LINE_KIND_MINIMUM, policy.currency_code))
     check_price(max(fare.total.minor_units, pay.total.minor_units), policy.currency_code)
     set_prices(changed, fare, pay, new.surge)
 

@@ -235,9 +235,15 @@ def draft_failure(
 ) -> events_pb.JobFailed:
     """Draft ``failed`` with its postings, and return it.
 
-    The courier earns the full pay. The client pays for the served stops, and can contest that charge.
+    The courier earns the full pay. The client pays for the served stops, and can contest that charge. They pay at
+    least the cancellation fee if they are at fault, or if a report ends the job instead of the return that they owe.
     """
     charged = served_fare(job, served_part(state, job))
+    owes_return = job.HasField("follow_up") and any(stop.nobody_there for stop in job.stops)
+    if failed.fault == job_pb.FAULT_CLIENT or (owes_return and failed.by != job_pb.ACTOR_OPERATOR):
+        fee = cancellation.call_off_fee(state.policy_of(job).cancellations, job)
+        rest = cancellation.rest_of_fee(fee, charged, ledger.CANCELLATION, state.policy.currency_code)
+        charged += [rest] if rest.minor_units else []
     failed.job_id, failed.courier_id = job.job_id, job.courier_id
     failed.postings.CopyFrom(ledger.failure_after_pickup(job, charged, state.policy.tax_basis_points))
     event = drafts.add(job_failed=failed)

@@ -71,7 +71,7 @@ def about_job(job: job_pb.Job) -> dict[str, Any]:
 def cancel_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """End a job in any state. Before the pickup it is cancelled by the policy's table; afterwards it fails.
 
-    A courier who has picked up the job is paid in full, and the client pays only for served stops.
+    A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays.
     """
     job = state.job(context.item_id)
     after_pickup = job.state == lifecycle.PICKED_UP

@@ -162,7 +162,7 @@ def test_a_job_ends_without_a_return_and_without_cash(by: str, follow_up: str, n
     delivery = at_closed_door(by, follow_up)
     delivery.step("FAILED", stop=delivery.bench.job().stops[LAST].stop_id if names_the_stop else 0)
     delivery.check_end("FAILED", "FAILED", 0)
-    assert (delivery.bench.balances(), delivery.bench.held(), delivery.bench.reviews()) == ((843, 0), 0, [])
+    assert (delivery.bench.balances(), delivery.bench.held(), delivery.bench.reviews()) == ((843, 500), 0, [])
     assert (delivery.prices(), delivery.bench.job().follow_up) == (delivery.agreed, job_pb2.FollowUp())
 
 
@@ -171,7 +171,9 @@ def test_the_driven_part_of_an_abandoned_return_is_paid_on_the_word_of_a_human(b
     delivery.step("RETURN")
     delivery.bench.drive(north(2000), 300)
     delivery.step("FAILED")
-    assert (delivery.bench.balances(), delivery.bench.held()) == (((1139, 0), 0) if by == "desk" else ((843, 0), 296))
+    assert (delivery.bench.balances(), delivery.bench.held()) == (
+        ((1139, 500), 0) if by == "desk" else ((843, 500), 296)
+    )
 
 
 def test_a_human_reviews_a_return_that_the_courier_moves_to_the_closed_door(by: str, follow_up: str) -> None:

@@ -101,13 +101,14 @@ def test_a_follow_up_that_is_only_reported_earns_and_costs_nothing_without_a_hum
     paid, charged = bench.balances()
     is_done = last_step == "COMPLETED"
     assert paid <= (pay if drives or bench.state() == "COMPLETED" else 0)
-    assert charged == (fare if is_done and (drives or bench.state() == "COMPLETED") else 0)
+    fee = 500  # as for a cancellation, once positions show the trip to the door
+    assert charged == ((fare if is_done else fee) if (drives or bench.state() == "COMPLETED") else 0)
     if drives and not is_done:
         assert (paid, bench.reviews()) == (pay, [])
     else:
         decide(bench, bench.reviews()[-1].review_id, outcome=OVERTURNED)
     job = bench.job()
-    assert bench.balances() == (job.pay.total.minor_units, job.fare.total.minor_units if is_done else 0)
+    assert bench.balances() == (job.pay.total.minor_units, job.fare.total.minor_units if is_done else fee)
 
 
 def test_a_photo_of_the_closed_door_does_not_prove_the_second_attempt() -> None:

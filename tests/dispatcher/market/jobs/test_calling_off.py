@@ -1,0 +1,98 @@
+"""A client who calls a job off later never pays less."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.explain.decisions import explain
+from dispatcher.market.job_model.stops import DROPOFF_ID
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2
+from gig.v1.job_service_pb2 import CancelJobRequest
+from tests.support.kit import Bench, intervention, north, stop
+from tests.support.market.changes import accept, answer, dropoff, quote
+
+BY_CLIENT = Command(CancelJobRequest(client_id="ann", job_id="job"))
+FEES = st.integers(0, 3000)
+ROWS = st.fixed_dictionaries(
+    {"fee_minor_units": FEES},
+    optional={
+        "by": st.sampled_from(["ACTOR_CLIENT", "ACTOR_OPERATOR"]),
+        "state": st.sampled_from(["JOB_STATE_ASSIGNED", "JOB_STATE_AT_PICKUP"]),
+    },
+)
+
+
+def by_operator(fault: str = "CLIENT") -> Command:
+    return intervention("cancel_job", "job", operator_id="olu", reason="a call", fault=f"FAULT_{fault}")
+
+
+def accepted(rows: list[dict], stops: int = 0) -> Bench:
+    """Return a market with these fees, in which Bo has accepted a delivery."""
+    rules = policy.load("plain")
+    rules.ClearField("cancellations")
+    rules.jobs.ClearField("cancellation_grace")
+    rules.jobs.nobody_there.follow_up, rules.tax_basis_points = job_pb2.FOLLOW_UP_KIND_RETURN, 1000
+    for row in rows:
+        rules.cancellations.add(fault="FAULT_CLIENT", **row)
+    bench = Bench(rules)
+    bench.online()
+    between = [stop(north(3000 * (number + 1))) for number in range(stops)]
+    bench.place(kind="JOB_KIND_DELIVERY", stops=between, dropoff=north(12_000))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    return bench
+
+
+def charge(bench: Bench, command: Command) -> int:
+    """Return what the client would pay if a command ended the job now."""
+    ended = Bench.after(bench.log)
+    ended.do(command)
+    assert check_ledger(ended.log)[1] == []
+    return ended.job().money.fare_minor_units
+
+
+@given(st.lists(ROWS, max_size=3), st.lists(st.sampled_from(["COMPLETED", "FAILED"]), max_size=2))
+def test_the_charge_never_falls_as_the_job_advances(rows: list[dict], steps: list[str]) -> None:
+    bench, before = accepted(rows, len(steps)), []
+    for step in ("ARRIVED", "PICKED_UP"):
+        before += [charge(bench, BY_CLIENT), charge(bench, by_operator())]
+        bench.progress(step)
+    charges = [max(before), charge(bench, by_operator())]
+    for stop_id, step in [*enumerate(steps, 1), (DROPOFF_ID, "ARRIVED")]:
+        bench.progress(step, stop=stop_id)
+        charges.append(charge(bench, by_operator()))
+    bench.wait(900)
+    bench.progress("FAILED", nobody_there=True)
+    charges.append(charge(bench, by_operator()))
+    assert charges == sorted(charges)
+    bench.progress("FAILED")  # without the return
+    assert bench.job().money.fare_minor_units >= max(before)
+
+
+@given(FEES, st.lists(st.integers(1, 20), min_size=1, max_size=3, unique=True))
+def test_a_trip_that_is_cut_short_costs_its_tariff_but_at_least_the_fee(fee: int, ends: list[int]) -> None:
+    bench, without_fee = accepted([{"fee_minor_units": fee}]), accepted([])
+    least = min(fee, bench.job().fare.total.minor_units)
+    for one in (bench, without_fee):
+        one.progress("PICKED_UP")
+        for end in ends:
+            change = quote(one, to=dropoff(north(500 * end)))
+            accept(one, change)
+            answer(one, change)
+        one.progress("COMPLETED")
+    assert bench.job().money.fare_minor_units == max(least, without_fee.job().money.fare_minor_units)
+
+
+def test_the_fee_needs_the_clients_fault_has_no_tax_and_is_explained() -> None:
+    bench = accepted([{"fee_minor_units": 400}])
+    bench.progress("PICKED_UP")
+    assert {charge(bench, by_operator(fault)) for fault in ("PLATFORM", "COURIER", "NOBODY")} == {0}
+    event, job = bench.do(by_operator())[-1], bench.job()
+    assert (job.money.fare_minor_units, job.money.tax_minor_units) == (400, 0)
+    assert job.money.pay_minor_units == job.pay.total.minor_units
+    decision = explain(event, event.job_failed.decision_id, "ann", policy.load("plain"))
+    assert "at least the cancellation fee" in decision.sentence
