@@ -10,7 +10,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED
 from dispatcher.market.job_model.stops import FIRST, LAST, is_returning
-from dispatcher.market.shared.reservations import RESERVED
+from dispatcher.market.shared.reservations import RESERVED, is_reserved
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -31,6 +31,8 @@ _OF_RETURN = FieldMask(paths=["purpose", "state", "arrive_time", "end_time"])
 _OF_PICKUP = FieldMask(paths=[*_OF_RETURN.paths, "stop_id", "place", "after", "loaded", "details", "proof", "code"])
 # What leads to the client of a job. A series shows which jobs have the same client.
 _OF_CLIENT = ("client_id", "entered_by", "series_id")
+# What a courier sees of a job only while it is in progress, besides the details of its stops.
+_CONTENT = ("reference", "items", "change", "client_name", "client_phone")
 # Clients and vendors see the ETAs of stops rounded to this.
 ANNOUNCED_STEP_US = 60 * SECOND
 # The parts of an offer's reason, and the inputs, that everyone may know.
@@ -39,11 +41,12 @@ SHARED_INPUTS = frozenset({"couriers_considered", "couriers_eligible"})
 
 
 def for_person(decision: pb.Decision) -> pb.Decision:
-    """Remove the names of others from a decision, in place, for the person whom it concerns."""
+    """Remove the names and addresses of others from a decision, in place, for the person whom it concerns."""
     if decision.HasField("rating"):
         decision.rating.ClearField("rater_id")
     if decision.HasField("offer"):
-        _hide_other_people(decision.offer)
+        decision.offer.CopyFrom(offer_for_courier(decision.offer))
+        redact_closed_offer(decision.offer)
     return decision
 
 
@@ -66,42 +69,53 @@ def for_anyone(decision: pb.Decision) -> pb.Decision:
     return shown
 
 
-def redact_job_for_courier(job: job_pb.Job, courier_id: str) -> None:
+def holds(courier_id: str, job: job_pb.Job | None) -> bool:
+    """Return whether a job is in progress with a courier, or reserved by them. Only then do they see its doors."""
+    if job is not None and job.state in HELD:
+        return job.courier_id == courier_id
+    return job is not None and job.reservation.courier_id == courier_id and is_reserved(job)
+
+
+def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -> None:
     """Remove what a courier does not need from a job, in place. Also call ``redact_change_for_courier``.
 
-    A courier needs the id of a job, but not that of its client. They see the content of a job only from acceptance
-    until its end, and neither the address nor the contact of a removed stop.
+    ``is_held``: whether they hold the job now, because ``job`` can be an earlier version. Otherwise its doors are
+    blocks, as removed stops always are. They see its content only while it is in progress, and never its client's id.
     """
-    _clear(job, *_OF_CLIENT)
+    in_progress = is_held and job.courier_id == courier_id and job.state in HELD
+    _clear(job, *_OF_CLIENT, *(() if in_progress else _CONTENT))
     for stop in job.stops:
-        if stop.state == job_pb.STOP_STATE_REMOVED:
+        is_removed = stop.state == job_pb.STOP_STATE_REMOVED
+        if is_removed or not in_progress:
             stop.ClearField("details")
+        if is_removed or not is_held:
             _show_block(stop.place)
     if job.courier_id not in ("", courier_id) and job.state != OFFERED:  # it has gone to another courier
         _clear(job, "courier_id", "offer_id", "pay", "money")
-    if job.courier_id != courier_id or job.state not in HELD:
-        _hide_content(job)
-        _clear(job, "change", "client_name", "client_phone")
-    elif job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
+    if job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
         job.ClearField("change")  # the client may never accept it, or asked an earlier courier
 
 
-def redact_change_for_courier(change: job_pb.JobChange) -> None:
-    """Remove the content of a change, in place. A courier sees it in the job, once the change is in force."""
+def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> None:
+    """Remove the content of a change, in place. A courier sees it in the job, once the change is in force.
+
+    ``is_held``: as for the job.
+    """
     for stop in change.stops:
         stop.ClearField("details")
+        if not is_held:
+            _show_block(stop.place)
+
+
+def redact_closed_offer(offer: offer_pb.Offer) -> None:
+    """Show the pickups of an offer as blocks, in place. A courier needs a shop's address only to answer."""
+    for job in offer.jobs:
+        _show_block(job.pickup)
 
 
 def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
     """Remove the id of the client from a rating, in place."""
     rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
-
-
-def _hide_content(job: job_pb.Job) -> None:
-    """Remove the reference and the goods of a job, and the contacts and instructions of its stops."""
-    _clear(job, "reference", "items")
-    for stop in job.stops:
-        stop.ClearField("details")
 
 
 def _clear(record: Message, *names: str) -> None:
@@ -162,16 +176,6 @@ def job_for_vendor(job: job_pb.Job) -> job_pb.Job:
     return copy
 
 
-def job_for_courier(job: job_pb.Job) -> job_pb.Job:
-    """Return a copy for the courier's records, without the client, the exact addresses and the content."""
-    copy = copied(job)
-    _clear(copy, *_OF_CLIENT, "change")
-    _hide_content(copy)
-    for stop in copy.stops:
-        _show_block(stop.place)
-    return copy
-
-
 def _show_block(place: types_pb.Place) -> None:
     """Remove the address of a place, and round its position."""
     place.ClearField("label")
@@ -180,17 +184,11 @@ def _show_block(place: types_pb.Place) -> None:
 
 
 def offer_for_courier(offer: offer_pb.Offer) -> offer_pb.Offer:
-    """Return a copy for the courier who gets the offer."""
-    copy = copied(offer)
-    _hide_other_people(copy)
-    return copy
-
-
-def _hide_other_people(offer: offer_pb.Offer) -> None:
-    """Replace the names of other couriers and their jobs, and the addresses at which clients wait for rides.
+    """Return a copy without the names of other couriers and their jobs, and the addresses of clients of rides.
 
     The pickup of a delivery stays: couriers decide by the shop or restaurant.
     """
+    offer = copied(offer)
     for job in offer.jobs:
         if job.kind == types_pb.JOB_KIND_RIDE:
             _show_block(job.pickup)
@@ -200,3 +198,4 @@ def _hide_other_people(offer: offer_pb.Offer) -> None:
         other.courier_id = f"another courier ({place})"
         if other.chosen_for_job_id:
             other.chosen_for_job_id = "another job"
+    return offer

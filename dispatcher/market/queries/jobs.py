@@ -48,9 +48,9 @@ def stop_code(market: Market, job: job_pb.Job, stop: job_pb.JobStop) -> str:
     return proofs.stop_code(market.state, job, stop)
 
 
-def courier_for_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
+def courier_for_recipient(market: Market, job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
     """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``seen``."""
-    return disclosure.seen_by_recipient(job, seen)
+    return disclosure.seen_by_recipient(market.state, job, seen)
 
 
 def jobs(market: Market) -> Mapping[str, job_pb.Job]:
@@ -101,6 +101,11 @@ def candidate(market: Market, job_id: str, courier_id: str, seen: SeenAt | None,
 def offers(market: Market) -> Mapping[str, offer_pb.Offer]:
     """Return all open offers by their ids."""
     return market.state.offers
+
+
+def is_open_offer(market: Market, offer_id: str) -> bool:
+    """Return whether a courier can still answer an offer, also one of a scheduled job."""
+    return offer_id in market.state.offers or offer_id in market.state.reservation_offers
 
 
 def reserved_jobs(market: Market, courier_id: str) -> list[job_pb.Job]:

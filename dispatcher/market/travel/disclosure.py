@@ -27,7 +27,7 @@ from matching.problem import Couriers
 DECIMALS, COARSE_DECIMALS = 4, 2
 # The largest error, in metres, of a position that is rounded to whole degrees.
 DEGREE_ERROR_M = 78_700
-# Clients see a coarse position until the courier is this far from the last stop of another client, in metres.
+# Clients see a coarse position until the courier is at least this far from somebody else's door, in metres.
 LEFT_STOP_M = 200.0
 
 
@@ -66,21 +66,22 @@ def seen_by_client(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> 
     return SeenAt(*disclosed(state, courier.courier_id, job_id, here, is_next=is_next).point, time_us)
 
 
-def seen_by_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
+def seen_by_recipient(state: MarketState, job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
     """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``seen``.
 
-    The job's other stops are other people's doors, so the position is also coarse until the courier has left them.
+    The pickup and the other stops are other people's doors, so the position is also coarse before and near them.
+    So it is near the place that the courier has left last, which can belong to another job.
     """
     shown = tracking_pb.TrackedCourier(display_name=seen.display_name, vehicle_type=seen.vehicle_type)
     route, own = route_of(job), dropoff_of(job)
-    others = [stop for stop in route[1:] if stop.place.position != own.place.position]
     open_stops = sum(stop.state == job_pb.STOP_STATE_OPEN for stop in route[1 : route.index(own)])
     if job.state == lifecycle.PICKED_UP:
         shown.stops_before = seen.stops_before + open_stops
     if seen.HasField("position"):
         here, shown.accuracy_metres = point_of(seen.position), seen.accuracy_metres
-        doors = (point_of(stop.place.position) for stop in others)
-        if open_stops or any(one_great_circle_m(*door, *here) < LEFT_STOP_M for door in doors):
+        doors = {state.clocks[job.courier_id].position, *(point_of(stop.place.position) for stop in job.stops)}
+        doors.remove(point_of(own.place.position))
+        if job.state != lifecycle.PICKED_UP or open_stops or any(_is_near(door, here, LEFT_STOP_M) for door in doors):
             here = _rounded(to_e7(here[0]), to_e7(here[1]), COARSE_DECIMALS)
             shown.accuracy_metres = _error_m(COARSE_DECIMALS)
         shown.position.latitude, shown.position.longitude = here
@@ -107,18 +108,22 @@ def coarse_couriers(state: MarketState, couriers: Couriers) -> Couriers:
 
 
 def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
-    """Return whether a courier is near the place where their shift began, or near their destination.
-
-    The distance is measured from that place rounded to START_DECIMALS. Otherwise, the place would be the centre of the
-    circle in which positions are coarse, and clients could find it.
-    """
+    """Return whether a courier is near the place where their shift began, or near their destination."""
     columns, number = state.columns, state.courier_index[courier_id]
     start = columns.start_latitude_e7.item(number), columns.start_longitude_e7.item(number)
-    homes = [_rounded(*start, START_DECIMALS)]
+    homes = [(start[0] / E7, start[1] / E7)]
     if not isnan(latitude := columns.home_latitude.item(number)):
-        homes.append(_rounded(to_e7(latitude), to_e7(columns.home_longitude.item(number)), START_DECIMALS))
-    reach_m = home_m(state.policy) + _error_m(START_DECIMALS)
-    return start[0] == NOWHERE or any(one_great_circle_m(*home, *here) <= reach_m for home in homes)
+        homes.append((latitude, columns.home_longitude.item(number)))
+    return start[0] == NOWHERE or any(_is_near(home, here, home_m(state.policy)) for home in homes)
+
+
+def _is_near(secret: Point, here: Point, metres: float) -> bool:
+    """Return whether a position may be within some metres of a secret place, judging by that place's coarse position.
+
+    Measured from the exact place, it would be the centre of the circle in which positions are coarse, and easy to find.
+    """
+    centre = _rounded(to_e7(secret[0]), to_e7(secret[1]), START_DECIMALS)
+    return one_great_circle_m(*centre, *here) <= metres + _error_m(START_DECIMALS)
 
 
 def _rounded(latitude_e7: int, longitude_e7: int, decimals: int) -> Point:

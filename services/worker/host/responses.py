@@ -2,6 +2,8 @@
 
 One pass over the response does both, and turns reasons into English sentences. It visits only the fields that can
 contain a message to change. Before that, ``record_accesses`` logs each privileged access to personal data.
+
+What a courier sees depends on the market as it is now, also in a repeated call or a message that is sent again.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import EVERYBODY, Call
@@ -113,8 +116,22 @@ def _finish_job_for_operator(job: job_pb.Job, recipient: Recipient) -> None:
 
 def _finish_job_for_courier(job: job_pb.Job, recipient: Recipient) -> None:
     _add_client(job, recipient)
+    job.ClearField("cash")  # WatchOffers finishes a message when it is queued, and again when it leaves
     job.cash.extend(cash_due(job))
-    privacy.redact_job_for_courier(job, recipient.person_id)
+    privacy.redact_job_for_courier(job, recipient.person_id, is_held=_holds(recipient, job.job_id))
+
+
+def _finish_change_for_courier(change: job_pb.JobChange, recipient: Recipient) -> None:
+    privacy.redact_change_for_courier(change, is_held=_holds(recipient, change.job_id))
+
+
+def _finish_offer_for_courier(offer: offer_pb.Offer, recipient: Recipient) -> None:
+    if recipient.market is None or not queries.is_open_offer(recipient.market, offer.offer_id):
+        privacy.redact_closed_offer(offer)
+
+
+def _holds(courier: Recipient, job_id: str) -> bool:
+    return courier.market is not None and privacy.holds(courier.person_id, queries.jobs(courier.market).get(job_id))
 
 
 def _finish_job_for_client(job: job_pb.Job, recipient: Recipient) -> None:
@@ -138,7 +155,8 @@ _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
     VENDOR: {job_pb.Job: _finish_job_for_vendor},
     COURIER: {
         job_pb.Job: _finish_job_for_courier,
-        job_pb.JobChange: lambda change, _: privacy.redact_change_for_courier(change),
+        job_pb.JobChange: _finish_change_for_courier,
+        offer_pb.Offer: _finish_offer_for_courier,
         rating_pb.Rating: lambda rating, _: privacy.redact_rating_for_courier(rating),
     },
 }

@@ -9,6 +9,7 @@ from typing import Any
 
 from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain.privacy import holds
 from dispatcher.log import lookups, proof_files
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
@@ -217,7 +218,8 @@ class JobService:
         if content is None:
             text = f"job {job.job_id!r} has no such photo or signature, or it was deleted"
             raise NotFound("proof", request.sha256, text)
-        return job_service_pb.GetProofResponse(proof=found[-1], content=content)
+        is_shown = call.caller.role != COURIER or holds(call.caller.person_id, job)
+        return job_service_pb.GetProofResponse(proof=found[-1], content=content if is_shown else None)
 
     async def search_addresses(
         self, call: Call[job_service_pb.SearchAddressesRequest]

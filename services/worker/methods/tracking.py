@@ -88,7 +88,7 @@ class Tracker:
         shown.dropoff_code = queries.stop_code(market, job, stop)
         held = self._courier_views.of([job.job_id]).get(job.job_id)
         if held is not None:
-            shown.courier.CopyFrom(queries.courier_for_recipient(job, held.courier))
+            shown.courier.CopyFrom(queries.courier_for_recipient(market, job, held.courier))
         _add_times(shown, job, 0 if held is None else _eta_us(job, stop, held.courier), now_us)
         return shown
 

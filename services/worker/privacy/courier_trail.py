@@ -10,7 +10,7 @@ from typing import IO, Any
 import numpy as np
 from google.protobuf.json_format import MessageToDict
 
-from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.explain.privacy import offer_for_courier, redact_closed_offer
 from dispatcher.languages.reasons import sentence_of, with_sentences
 from dispatcher.market.state.positions import logged_moves_e7, logged_numbers
 from dispatcher.measures.records.distance_tracker import step_metres
@@ -70,9 +70,10 @@ class CourierTrail:
             case "round_settled" if self.number:
                 self._add_round(event)
             case "offer_made" if event.offer_made.offer.courier_id == self.person_id:
-                offer = event.offer_made.offer
+                offer = offer_for_courier(event.offer_made.offer)
+                redact_closed_offer(offer)
                 self.open[offer.offer_id] = {
-                    "offer": MessageToDict(with_sentences(offer_for_courier(offer)), preserving_proto_field_name=True)
+                    "offer": MessageToDict(with_sentences(offer), preserving_proto_field_name=True)
                 }
             case "offer_answered" if event.offer_answered.courier_id == self.person_id:
                 answered = event.offer_answered

@@ -20,10 +20,10 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import (
     for_person,
-    job_for_courier,
     job_for_vendor,
     redact_change_for_client,
     redact_job_for_client,
+    redact_job_for_courier,
 )
 from dispatcher.languages.reasons import sentence, with_sentences
 from dispatcher.log import proof_files
@@ -163,8 +163,10 @@ async def _jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIter
         if job.client_id == person_id:
             redact_job_for_client(job)
             redact_change_for_client(job.change)
+        elif job.vendor_id == person_id != job.courier_id:
+            job = job_for_vendor(job)
         else:
-            job = job_for_courier(job) if job.courier_id == person_id else job_for_vendor(job)
+            redact_job_for_courier(job, person_id, is_held=False)  # an archive outlasts the job
         yield _plain(job)
 
 

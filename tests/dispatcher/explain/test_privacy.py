@@ -7,7 +7,7 @@ import pytest
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copied
 from dispatcher.explain.privacy import (
-    job_for_courier,
+    holds,
     job_for_vendor,
     offer_for_courier,
     redact_job_for_client,
@@ -29,7 +29,8 @@ def test_a_couriers_copy_of_a_job_contains_neither_client_nor_address() -> None:
     bench.place(pickup=(40.7512345, -73.9812345))
     job = bench.job()
     job.stops[0].place.label = "Ann's, third floor"
-    copy = job_for_courier(job)
+    copy = copied(job)
+    redact_job_for_courier(copy, "bo", is_held=False)
     assert (copy.client_id, copy.stops[0].place.label) == ("", "")
     assert (copy.stops[0].place.position.latitude, copy.stops[0].place.position.longitude) == (40.751, -73.981)
     assert copy.fare == job.fare
@@ -67,7 +68,7 @@ def test_an_offer_shows_the_shop_of_a_delivery_but_not_the_address_of_a_rider(ki
 def shown(bench: Bench, courier_id: str) -> bool:
     """Return whether a message to a courier shows the content of the job."""
     job = copied(bench.job())
-    redact_job_for_courier(job, courier_id)
+    redact_job_for_courier(job, courier_id, is_held=holds(courier_id, job))
     return has_content(job)
 
 
@@ -91,7 +92,6 @@ def test_only_the_courier_who_has_accepted_a_job_sees_its_content_until_the_job_
     assert shown(bench, "bo")
     bench.progress("COMPLETED")
     assert not shown(bench, "bo")
-    assert not has_content(job_for_courier(bench.job()))
 
 
 @pytest.mark.parametrize("private", [b"Aspirin", b"call-1", b"third floor"])

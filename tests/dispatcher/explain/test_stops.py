@@ -8,7 +8,7 @@ from dispatcher import policy
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.explain.narrator import Narrator
-from dispatcher.explain.privacy import job_for_courier, job_for_vendor, redact_job_for_courier
+from dispatcher.explain.privacy import job_for_vendor, redact_job_for_courier
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.log.ack_log import AckCheck
 from dispatcher.log.privacy.old_positions import coarse, rewrite_places
@@ -61,8 +61,9 @@ def test_a_vendor_sees_the_pickup_and_the_progress_of_the_return_and_no_other_st
 
 def test_a_courier_sees_neither_address_nor_contact_of_a_removed_stop() -> None:
     job = copied(returning().job())
-    assert not any(text in job_for_courier(job).SerializeToString() for text in PRIVATE)
-    redact_job_for_courier(job, "bo")
+    redact_job_for_courier(record := copied(job), "bo", is_held=False)
+    assert not any(text in record.SerializeToString() for text in PRIVATE)
+    redact_job_for_courier(job, "bo", is_held=True)
     removed = [stop for stop in job.stops if stop.state == job_pb.STOP_STATE_REMOVED]
     assert {(stop.place.label, stop.HasField("details")) for stop in removed} == {("", False)}
 

@@ -134,11 +134,12 @@ async def test_a_photo_proves_a_delivery(jobs, couriers, connect, name, island) 
         job = (await couriers.AddProof(photo(bo.courier_id, placed.job_id, content))).job
     (proof,) = job.proofs
     assert (proof.sha256, proof.media_type) == (hashlib.sha256(content).hexdigest(), "image/png")
-    await bo.report(placed.job_id, "COMPLETED")
     get = job_pb.GetProofRequest(job_id=placed.job_id)
+    assert (await jobs.GetProof(get, metadata=caller("courier", bo.courier_id))).content == content
+    await bo.report(placed.job_id, "COMPLETED")
     for role, person in (("client", name), ("courier", bo.courier_id), ("operator", "olu")):
         found = await jobs.GetProof(get, metadata=caller(role, person))
-        assert (found.proof, found.content) == (proof, content)
+        assert (found.proof, found.content) == (proof, b"" if role == "courier" else content)
     for role in ("client", "courier"):
         await refused(jobs.GetProof(get, metadata=caller(role, "eve")), grpc.StatusCode.PERMISSION_DENIED)
     get.sha256 = "0" * 64

@@ -184,7 +184,7 @@ def test_the_next_courier_does_not_learn_who_declined_a_change() -> None:
     bench.answer(bench.job().offer_id, "cy")
     shown = job_pb2.Job()
     shown.CopyFrom(bench.job())
-    redact_job_for_courier(shown, "cy")
+    redact_job_for_courier(shown, "cy", is_held=True)
     assert shown.courier_id == "cy"
     assert not shown.HasField("change")
 

@@ -7,9 +7,12 @@ from math import ceil, dist
 
 import numpy as np
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, duration, micros, span
+from dispatcher.market import queries
 from dispatcher.market.queries.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
@@ -174,3 +177,24 @@ def test_in_a_quiet_market_that_shares_rides_the_eta_is_the_end_of_the_trip(metr
     street.drive(HERE, seconds=1)
     arrival_us = street.bench.now + span(street.bench.job().trip_duration)
     assert micros(street.seen().expected_dropoff_time) == pytest.approx(arrival_us, abs=15 * SECOND)
+
+
+# Degrees from the centre of a coarse cell to a place in it.
+IN_CELL = st.tuples(st.floats(-0.0049, 0.0049), st.floats(-0.0049, 0.0049))
+
+
+@given(IN_CELL, IN_CELL, st.integers(0, 3))
+def test_a_link_shows_the_same_wherever_other_doors_are_in_their_cells(one: LatLng, other: LatLng, steps: int) -> None:
+    def shown(offset: LatLng) -> list:
+        street, doors = Street(), [(latitude + offset[0], -73.98 + offset[1]) for latitude in (40.75, 40.78)]
+        street.accept(HERE, pickup=doors[0], stops=[stop(doors[1])], dropoff=(40.81, -73.98))
+        for step, stop_id in [("ARRIVED", 0), ("PICKED_UP", 0), ("COMPLETED", 1)][:steps]:
+            street.bench.progress(step, stop=stop_id)
+        route = [*doors, *((latitude, -73.98) for latitude in np.linspace(40.73, 40.81, 80))]
+        seen = (job_pb2.JobCourier(position=stop(at).place.position, accuracy_metres=8) for at in route)
+        return [queries.courier_for_recipient(street.bench.market, street.bench.job(), courier) for courier in seen]
+
+    views = shown(one)
+    assert views == shown(other)
+    assert min(view.accuracy_metres for view in (views[:2] if steps == 3 else views)) > 700
+    assert (views[-1].accuracy_metres == 8) == (steps == 3)

@@ -112,7 +112,7 @@ async def test_the_courier_is_not_shown_exactly_before_another_door_of_the_job(d
     here = {"latitude": OTHER_DOOR[0], "longitude": OTHER_DOOR[1]}
     exact = job_pb2.JobCourier(position=here, accuracy_metres=8)
     for stops_before in (1, 0):
-        shown = queries.courier_for_recipient(queries.job(delivery.host.market, "job"), exact)
+        shown = queries.courier_for_recipient(delivery.host.market, queries.job(delivery.host.market, "job"), exact)
         assert (shown.stops_before, shown.position.latitude) == (stops_before, 48.83)
         await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED, stop=stops_before)
 
