@@ -225,6 +225,8 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
+        "cash_reported": EventKind(_JOB, "job_id", "report.courier_id", Use.NONE, jobs="job_id"),
+        "work_reported_late": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
         "courier_admitted": EventKind(_PERSON, "admission.courier_id", UNNAMED, Use.NONE),
         "documents_expiring": EventKind(_PERSON, "courier_id", UNNAMED, Use.STREAM),
         "intake_paused": EventKind(_MARKET, "", UNNAMED, Use.NONE),
@@ -327,7 +329,7 @@ def _courier_with_plan(body: events_pb.StopChanged, _jobs: Jobs) -> list[str]:
 
 
 _OF_PAST_JOBS = known(
-    frozenset({"tip_added", "job_refunded", "lost_job_completed", "review_decided"}),
+    frozenset({"tip_added", "job_refunded", "lost_job_completed", "review_decided", "proof_added"}),
     BODIES,
     "events that change jobs of the past",
 )

@@ -9,6 +9,7 @@ from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
 from dispatcher.explain.narrator import Describe, Narrator, capitalised, says
 from dispatcher.explain.sentences import stop_name
+from dispatcher.explain.timeline.jobs import cash_taken, completed_after_all
 from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -91,6 +92,8 @@ _EFFECTS: Mapping[str, Describe] = known(
         "job_picked_up": says(N_("Job {job} is picked up.")),
         "stop_reported": _stop_reported,
         "job_completed": says(N_("Job {job} is completed.")),
+        "cash_reported": lambda body, words: cash_taken(body.report, words),
+        "lost_job_completed": completed_after_all,
         "job_queued": says(N_("Job {job} waits for a courier again, at its price.")),
         "job_handed_over": says(N_("{courier} hands job {job} over.")),
         "job_cancelled": says(N_("Job {job} is cancelled.")),

@@ -84,9 +84,9 @@ class Narrator:
         """Name several jobs."""
         return ", ".join(map(self.job, ids))
 
-    def money(self, minor_units: int, currency_code: str) -> str:
-        """Format an amount of money."""
-        return amount(minor_units, currency_code, self.language)
+    def money(self, minor_units: int, currency_code: str = "") -> str:
+        """Format an amount of money, by default in the market's currency."""
+        return amount(minor_units, currency_code or queries.policy(self._market).currency_code, self.language)
 
     def payment(self, who: str, minor_units: int, currency_code: str) -> str:
         """Say what a named person gets, or pays if the amount is negative. The text has no full stop."""

@@ -64,6 +64,8 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator asked to consider all couriers again for job {jobs}."),
         pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} of job {jobs}."),
         pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator completed job {jobs}."),
+        pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a late report about job {jobs}."),
+        pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator refused a late report about job {jobs}."),
         pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} at {stop}."),
         pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator queued job {jobs} again after it had expired."),
         pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after the pickup."),

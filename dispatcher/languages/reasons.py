@@ -59,6 +59,7 @@ SENTENCES = complete(
             "trip guarantee: ({per_mile}/mile × {miles} miles + {per_minute}/min × {duration}) / {share} utilisation"
         ),
         # Parts and limits of lines.
+        pb.REASON_CODE_LATE_WORK: N_("{amount} for work reported late, less {paid} paid before"),
         pb.REASON_CODE_SHARE_OF_LINE: N_("{share} of {amount} ({rule})"),
         pb.REASON_CODE_PART_OF_LINE: N_("{part} of {whole} × {amount} ({rule})"),
         pb.REASON_CODE_PART_OF_STOPS: N_("{part} of {whole} stops × {amount} ({rule})"),

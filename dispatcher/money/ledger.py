@@ -115,31 +115,24 @@ def expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine
 
 
 def lost_contact(
-    job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int, *, rest: bool = False
+    job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
 ) -> types_pb.Postings:
     """Return the postings of a job that the market ends because the courier's phone is silent.
 
     The client pays a share of the fare, and the courier gets a share of each pay line, both in hundredths of a percent.
     The tax is the part included in what is charged. The platform bears the difference.
-    ``rest``: post what these shares have left of fare and pay, because the job was done after all.
     """
-
-    def part(amount: int, basis_points: int) -> int:
-        first = rounded(amount * basis_points, BASIS_POINTS)
-        return amount - first if rest else first
-
-    fare = part(job.fare.total.minor_units, fare_basis_points)
-    tax = tax_inside(fare, tax_basis_points)
-    paid_basis_points, currency = part(BASIS_POINTS, pay_basis_points), job.pay.total.currency_code
+    fare = rounded(job.fare.total.minor_units * fare_basis_points, BASIS_POINTS)
+    tax, currency = tax_inside(fare, tax_basis_points), job.pay.total.currency_code
 
     def why(line: types_pb.PriceLine) -> Why:
-        if paid_basis_points == BASIS_POINTS:
+        if pay_basis_points == BASIS_POINTS:
             return why_of(line)
-        share, whole = Value(basis_points=paid_basis_points), money_value(line.minor_units, currency)
+        share, whole = Value(basis_points=pay_basis_points), money_value(line.minor_units, currency)
         return reason(types_pb.REASON_CODE_SHARE_OF_LINE, share, whole, nested(why_of(line)))
 
     paid = [
-        _leg(COURIER, job.courier_id, part(line.minor_units, pay_basis_points), line.kind, why(line))
+        _leg(COURIER, job.courier_id, rounded(line.minor_units * pay_basis_points, BASIS_POINTS), line.kind, why(line))
         for line in job.pay.lines
     ]
     legs = [
@@ -147,6 +140,26 @@ def lost_contact(
         *paid,
         _leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
         _leg(PLATFORM, "", fare - tax - sum(leg.minor_units for leg in paid), BASE),
+    ]
+    return _postings(currency, legs)
+
+
+def late_work(
+    job: job_pb.Job, courier_id: str, earned: int, paid: int, fare: int, tax_basis_points: int
+) -> types_pb.Postings:
+    """Return the postings of work that an operator accepts afterwards.
+
+    The courier gets what they have ``earned`` beyond what is ``paid``. The client pays ``fare`` more. An earlier fee
+    becomes a part of the fare, and so includes tax.
+    """
+    pay, currency = max(earned - paid, 0), job.fare.total.currency_code
+    tax = tax_inside(job.money.fare_minor_units + fare, tax_basis_points) - job.money.tax_minor_units if fare else 0
+    why = reason(types_pb.REASON_CODE_LATE_WORK, money_value(earned, currency), money_value(paid, currency))
+    legs = [
+        _leg(CLIENT, job.client_id, -fare, BASE),
+        _leg(COURIER, courier_id, pay, BASE, why),
+        _leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _leg(PLATFORM, "", fare - tax - pay, BASE),
     ]
     return _postings(currency, legs)
 

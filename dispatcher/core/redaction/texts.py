@@ -96,14 +96,14 @@ _OF_SPEC = (
 _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     job_pb.Job: (
         _Texts((*_OF_STOPS, "items", "reference"), _of_client),
-        _Texts(("stops.reason",), _of_courier),
+        _Texts(("stops.reason", "stops.cash_taken.reason"), _of_courier),
         _Texts(("end_reason",), _of_who_ended),
         _Texts(("proofs",), _of_client_or_courier),
     ),
     series_pb.JobSeries: (_Texts(_OF_SPEC, _of_client),),
     job_pb.JobChange: (
         _Texts(_OF_STOPS, _of_job),
-        _Texts(("stops.reason",), _of_courier),
+        _Texts(("stops.reason", "stops.cash_taken.reason"), _of_courier),
         _Texts(("reason",), _of_who_answered),
     ),
     offer_pb.OfferedJob: (_Texts(("pickup.label",), _of_job),),
@@ -112,6 +112,8 @@ _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     events_pb.ReservationAnswered: (_Texts(("reason",), _of_courier),),
     events_pb.ReservationEnded: (_Texts(("reason",), _of_courier),),
     events_pb.StopReported: (_Texts(("reason",), _of_courier),),
+    events_pb.StopReport: (_Texts(("cash.reason",), _of_courier),),
+    events_pb.WorkReportedLate: (_Texts(("reason",), _of_courier),),
     events_pb.JobReleased: (_Texts(("reason",), _of_courier),),
     events_pb.JobFailed: (_Texts(("reason",), _of_courier_who_failed),),
     events_pb.ProofAdded: (_Texts(("proof",), _of_job_or_courier),),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.times import micros
@@ -12,7 +13,17 @@ from dispatcher.explain.sentences import joined
 from dispatcher.languages import N_, quantities
 from dispatcher.languages.quantities import estimated_trip, line_name
 from dispatcher.languages.reasons import sentence_of
-from dispatcher.market.job_model.stops import FIRST, LAST, route_of, stop_of
+from dispatcher.market.job_model.stops import (
+    BETWEEN,
+    DROPOFF,
+    DROPOFF_ID,
+    FIRST,
+    LAST,
+    PICKUP,
+    PICKUP_ID,
+    route_of,
+    stop_of,
+)
 from dispatcher.market.shared.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -230,8 +241,11 @@ def stop_reported(body: pb.StopReported, words: Narrator) -> str:
         message = N_("{courier} found nobody at {stop}.") if is_absent else N_("{courier} could not serve {stop}.")
         sentence = words.gettext(message, courier=body.courier_id, stop=stop)
         return joined(sentence, because(body.reason, words))
-    is_completed = body.step == courier_pb.PROGRESS_STEP_COMPLETED
-    message = N_("{courier} completed {stop}.") if is_completed else N_("{courier} arrived at {stop}.")
+    message = {
+        courier_pb.PROGRESS_STEP_COMPLETED: N_("{courier} completed {stop}."),
+        courier_pb.PROGRESS_STEP_TRY_AGAIN: _FOLLOW_UPS[_AGAIN, job_pb.ACTOR_COURIER],
+        courier_pb.PROGRESS_STEP_RETURN: _FOLLOW_UPS[_RETURN, job_pb.ACTOR_COURIER],
+    }.get(body.step, N_("{courier} arrived at {stop}."))
     sentence = words.gettext(message, courier=body.courier_id, stop=stop)
     return joined(sentence, payments(body.postings, words))
 
@@ -263,10 +277,38 @@ def refunded(body: pb.JobRefunded, words: Narrator) -> str:
 
 
 def completed_after_all(body: pb.LostJobCompleted, words: Narrator) -> str:
-    message = N_("{courier} had completed the job while their phone was silent.")
-    if body.job.outcome == job_pb.JOB_OUTCOME_RETURNED:
-        message = N_("{courier} had returned the goods while their phone was silent.")
-    return words.gettext(message, courier=body.job.courier_id)
+    message = N_("The work that {courier} reported late now counts.")
+    return joined(words.gettext(message, courier=body.courier_id or body.job.courier_id), reports(body.reports, words))
+
+
+def reported_late(body: pb.WorkReportedLate, words: Narrator) -> str:
+    sentence = words.gettext("A late report waits for an operator.")
+    return joined(sentence, reports(body.reports, words), because(body.reason, words))
+
+
+def cash_reported(body: pb.CashReported, words: Narrator) -> str:
+    return joined(payments(body.postings, words), cash_taken(body.report, words))
+
+
+def reports(reported: Iterable[pb.StopReport], words: Narrator) -> str:
+    """Return what a courier says about stops, with the cash."""
+    texts = []
+    for report in reported:
+        purpose = {PICKUP_ID: PICKUP, DROPOFF_ID: DROPOFF}.get(report.stop, BETWEEN)
+        step = pb.StopReported(courier_id=report.courier_id, stop=report.stop, purpose=purpose, step=report.step)
+        texts += [stop_reported(step, words), cash_taken(report, words)]
+    return joined(*map(capitalised, texts))
+
+
+def cash_taken(report: pb.StopReport, words: Narrator) -> str:
+    """Return the cash of a report and why it differs, or nothing."""
+    cash = report.cash
+    taken, due = words.money(cash.minor_units), words.money(cash.due_minor_units)
+    if taken == due:
+        return words.gettext("Cash taken: {taken}.", taken=taken) if cash.minor_units else ""
+    return joined(
+        words.gettext("Cash taken: {taken} instead of {due}.", taken=taken, due=due), because(cash.reason, words)
+    )
 
 
 def flagged(body: pb.ProgressFlagged, words: Narrator) -> str:

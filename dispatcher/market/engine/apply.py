@@ -9,7 +9,7 @@ from typing import Any
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS, bodies_with
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, event_micros, micros, span
+from dispatcher.core.times import DAY_US, event_micros, micros, span
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.jobs import apply as jobs
@@ -26,8 +26,8 @@ from dispatcher.money import accounts
 from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
-# For this long, a courier can report work on a job that they lost because their phone was silent.
-INTERRUPTED_US = 24 * 3600 * SECOND
+# For this long, a courier can report work on a job that they lost to the queue or to another courier.
+INTERRUPTED_US = 30 * DAY_US
 _TIME_US, _SECOND_ITEM = attrgetter("time_us"), itemgetter(1)
 _WITH_ODOMETER = bodies_with("odometer")
 _WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported", "job_handed_over"})
@@ -75,6 +75,7 @@ def _drop_old_records(state: MarketState) -> None:
     kinds: list[tuple[dict[Any, Any], Callable[[Any], int], int]] = [
         *[(learned.groups, _TIME_US, places_us) for learned in state.learned_times.values()],
         (state.interrupted, lambda job: micros(job.time), INTERRUPTED_US),
+        (state.cash_differences, lambda cash: micros(cash.report.time), DAY_US),
         (state.rated, _SECOND_ITEM, memory_us),
         (state.requests, _TIME_US, memory_us),
         (state.erasures, _SECOND_ITEM, memory_us),
@@ -82,7 +83,7 @@ def _drop_old_records(state: MarketState) -> None:
     ]
     # Records added from now on are newer than all that are kept.
     state.forget_us = min(
-        now_us + min(places_us, INTERRUPTED_US),
+        now_us + min(places_us, DAY_US),
         (state.ended[0][0] if state.ended else now_us) + memory_us,
         (state.series.drop_ended(before) or now_us) + memory_us,
     )
@@ -126,7 +127,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "expense_added": jobs.expense_added,
         "contact_lost": couriers.contact_lost,
         "contact_regained": couriers.contact_regained,
-        "progress_flagged": reviews.progress_flagged,
+        "progress_flagged": lambda _state, _event: None,
         "courier_online": couriers.courier_online,
         "courier_closing": couriers.courier_closing,
         "courier_offline": couriers.courier_offline,
@@ -162,7 +163,9 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "signed_out": people.signed_out,
         "operator_acted": operations.operator_acted,
         "job_refunded": operations.ended_job_changed,
-        "lost_job_completed": operations.ended_job_changed,
+        "lost_job_completed": operations.lost_job_completed,
+        "cash_reported": jobs.cash_reported,
+        "work_reported_late": jobs.work_reported_late,
         "courier_admitted": people.courier_admitted,
         "documents_expiring": people.documents_expiring,
         "intake_paused": operations.intake_paused,

@@ -20,7 +20,7 @@ from dispatcher.market.couriers import decide as couriers
 from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
 from dispatcher.market.forecasts import advice
 from dispatcher.market.jobs import resumption
-from dispatcher.market.operations import policy_and_zones, steps
+from dispatcher.market.operations import late_reports, policy_and_zones, steps
 from dispatcher.market.payments import accounts, evidence, settlement
 from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
@@ -59,6 +59,7 @@ _PREPARERS: dict[Kind, Callable[[MarketState, Any, Context], None]] = {
     courier_pb.ReportProgressRequest: resumption.prepare_report,
     transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: steps.prepare_completion,
     transparency_pb.INTERVENTION_KIND_RECORD_STEP: steps.prepare_completion,
+    transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: late_reports.prepare_acceptance,
 }
 
 
@@ -178,7 +179,7 @@ class Market:
     def preparations(self, command: Command, now_us: int) -> Iterator[list[Event]]:
         """Yield the events that must precede the decision of a command. Apply each list before you take the next.
 
-        Only a step of a job that the courier has lost to silence has any.
+        Only a step of a job that has left its courier has any.
         """
         prepare = _PREPARERS.get(command.kind)
         while prepare is not None and self.subject(command.identity) is None:
@@ -186,6 +187,9 @@ class Market:
             prepare(self.state, command.request, context)
             if not context.events:
                 return
+            if context.events[0].HasField("operator_acted"):  # only a cancellation has money
+                settlement.settle(self.state, context, now_us)
+                accounts.book(self.state, context.events)
             yield context.events
 
     def decide(self, command: Command, now_us: int) -> list[Event]:

@@ -134,7 +134,7 @@ def _messages_about(state: MarketState, person: str, touched: Touched) -> Iterat
     yield from state.client_tariffs.get(person, ())
     yield from state.adjustments.values()
     if person in state.couriers:
-        yield from state.interrupted.values()
+        yield from (*state.interrupted.values(), *state.reported_late.values(), *state.cash_differences.values())
     if state.announced is not None:
         yield state.announced
 
@@ -160,6 +160,7 @@ def _rename_in_other_records(state: MarketState, erased: Erased, touched: Touche
     if person in state.courier_index:
         state.columns.ids[state.courier_index[person]] = erased.pseudonym
         state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in state.interrupted.values())
+        state.reported_late = {(row.job_id, row.courier_id): row for row in state.reported_late.values()}
 
 
 def _rename_keys(state: MarketState, erased: Erased) -> None:

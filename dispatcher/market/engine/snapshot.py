@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from dispatcher.core.medians import Recent
+from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.couriers import snapshot as couriers
 from dispatcher.market.job_model import lifecycle
@@ -72,7 +73,8 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.truncated_job_ids.extend(state.truncated)
     saved.planned_job_ids.extend(state.planned)
     saved.planned_numbers.extend(state.planned.values())
-    saved.interrupted.extend(state.interrupted.values())
+    saved.interrupted.extend([*state.interrupted.values(), *state.reported_late.values()])
+    saved.cash_differences.extend(state.cash_differences.values())
     saved.job_cells.extend(sorted(state.job_cells))
     saved.evidence.extend(pb.KeptEvidence(job_id=job_id, evidence=row) for job_id, row in state.evidence.items())
     for at_us, job_id in state.ended:
@@ -223,7 +225,9 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.queued_us = {job.job_id: micros(job.queue_time) for job in saved.jobs if job.HasField("queue_time")}
     state.truncated = tuple(saved.truncated_job_ids)
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
-    state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in saved.interrupted)
+    for interrupted in saved.interrupted:
+        state.keep_job(copied(interrupted))
+    state.cash_differences = {(cash.job_id, cash.report.stop): copied(cash) for cash in saved.cash_differences}
     state.job_cells = set(saved.job_cells)
     state.evidence = {row.job_id: row.evidence for row in saved.evidence}
     state.ended.extend((micros(row.time), row.job_id) for row in saved.ended)

@@ -5,13 +5,11 @@ Amounts are minor units.
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.market.job_model.orders import field_of
 from dispatcher.market.job_model.schedule import ranked
-from dispatcher.market.job_model.stops import LAST, dropoff_of, is_returning
+from dispatcher.market.job_model.stops import LAST, dropoff_of, is_returning, stop_of
 from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
 from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.money.tariffs import saturated
@@ -20,9 +18,6 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-
-# Events that end stops after the pickup.
-Report = events_pb.StopReported | events_pb.JobCompleted
 
 
 def takes_cash(job: job_pb.Job) -> bool:
@@ -44,51 +39,59 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
             raise InvalidField(field_of(rank, "collect_minor_units"), text, "CASH_TOO_HIGH")
 
 
-def fare_due(job: job_pb.Job, fare: int | None = None) -> int:
-    """Return what the last stop takes of a cash fare and the expenses. ``fare``: None for the job's present fare."""
+def fare_due(job: job_pb.Job) -> int:
+    """Return what the last stop still takes of a cash fare and the expenses."""
     if not job.pays_cash or is_returning(job) or job.stops[LAST] != dropoff_of(job):
         return 0  # the person at another door does not owe the fare
-    fare = job.fare.total.minor_units if fare is None else fare
     expenses = sum(expense.minor_units for expense in job.expenses if not expense.after_end)
-    return saturated(fare + expenses)
+    paid = sum(stop.cash_taken.fare_minor_units for stop in job.stops)
+    return saturated(max(job.fare.total.minor_units + expenses - paid, 0))
+
+
+def _goods_due(job: job_pb.Job, stop: job_pb.JobStop) -> int:
+    """Return the cash on delivery of a stop, less what all attempts at it have taken. Negative after too much."""
+    first_id = stop.first_attempt_id or stop.stop_id
+    taken = (one.cash_taken for one in job.stops if first_id in (one.stop_id, one.first_attempt_id))
+    return stop.collect_minor_units - sum(cash.minor_units - cash.fare_minor_units for cash in taken)
+
+
+def due_at(job: job_pb.Job, stop: job_pb.JobStop) -> int:
+    """Return the cash that is due at a stop, or that was due when it was served."""
+    if stop.state == job_pb.STOP_STATE_SERVED and stop.HasField("cash_taken"):
+        return stop.cash_taken.due_minor_units
+    return saturated(max(_goods_due(job, stop), 0) + (fare_due(job) if stop.stop_id == job.stops[LAST].stop_id else 0))
 
 
 def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
     """Return what the courier takes at each stop. A cash fare is due at the drop-off, with the expenses so far.
 
-    A failed stop and the return of the goods take no cash.
+    Nothing is due at a failed stop, or at the return of the goods.
     """
     due: list[job_pb.CashDue] = []
     if not takes_cash(job):
         return due
-    for rank, stop in ranked(job):
-        amount = stop.collect_minor_units + (fare_due(job) if rank == LAST else 0)
-        if amount and stop.state != job_pb.STOP_STATE_FAILED:
-            cash = types_pb.Money(minor_units=saturated(amount), currency_code=job.fare.total.currency_code)
+    for _, stop in ranked(job):
+        if stop.state != job_pb.STOP_STATE_FAILED and (amount := due_at(job, stop)):
+            cash = types_pb.Money(minor_units=amount, currency_code=job.fare.total.currency_code)
             due.append(job_pb.CashDue(purpose=stop.purpose, stop_id=stop.stop_id, amount=cash))
     return due
 
 
-def add_cash(report: Report, job: job_pb.Job, served: Collection[int]) -> None:
-    """Add to the postings of a report the cash that the courier has taken at the stops with the ids ``served``.
+def take_cash(job: job_pb.Job, report: events_pb.StopReport, booked: int = 0) -> types_pb.Postings:
+    """Add the cash of a report to its stop, in place. Return the postings: the courier holds it for the client.
 
-    The courier then owes it, and the client is owed it. When the job is completed, a cash fare covers the client's
-    charges in the postings, and the expenses.
+    Cash covers the goods first, and then a cash fare. ``booked``: the earlier amount that the report corrects.
     """
-    fare = None
-    if isinstance(report, events_pb.JobCompleted):
-        # A charge that is held for a review is still paid in cash, so its reversal does not count.
-        fare = -sum(min(leg.minor_units, 0) for leg in report.postings.legs if leg.account == CLIENT)
-    post_cash(report.postings, job, served, fare)
-
-
-def post_cash(postings: types_pb.Postings, job: job_pb.Job, served: Collection[int], fare: int | None = None) -> None:
-    """Add to postings the cash that the job's courier has taken at the ``served`` stops. ``fare``: see fare_due."""
-    taken = [(CASH_ON_DELIVERY, stop.collect_minor_units) for stop in job.stops[:] if stop.stop_id in served]
-    if job.stops[LAST].stop_id in served:
-        taken.append((CASH_FARE, fare_due(job, fare)))
-    for line, amount in taken:
-        if amount:
-            postings.currency_code = job.fare.total.currency_code
-            postings.transfers.add(account=COURIER, holder_id=job.courier_id, minor_units=-amount, line=line)
-            postings.transfers.add(account=CLIENT, holder_id=job.client_id, minor_units=amount, line=line)
+    stop, amount = stop_of(job, report.stop), report.cash.minor_units - booked
+    taken, postings = stop.cash_taken, types_pb.Postings(currency_code=job.fare.total.currency_code)
+    fare = max(amount - max(_goods_due(job, stop), 0), -taken.fare_minor_units) if job.pays_cash else 0
+    taken.minor_units += amount
+    taken.fare_minor_units += fare
+    taken.due_minor_units = report.cash.due_minor_units
+    if report.courier_id == job.courier_id:  # an erasure finds the job only by its present courier
+        taken.reason = report.cash.reason
+    for line, part in ((CASH_ON_DELIVERY, amount - fare), (CASH_FARE, fare)):
+        if part:
+            postings.transfers.add(account=COURIER, holder_id=report.courier_id, minor_units=-part, line=line)
+            postings.transfers.add(account=CLIENT, holder_id=job.client_id, minor_units=part, line=line)
+    return postings

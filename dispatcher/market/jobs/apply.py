@@ -10,6 +10,7 @@ from dispatcher.core.reasons import why_of, with_why
 from dispatcher.core.times import micros, occurred_time, occurred_us
 from dispatcher.languages.reasons import sentence, sentence_of
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import take_cash
 from dispatcher.market.job_model.lifecycle import NO_CAPACITY
 from dispatcher.market.job_model.loads import last_handover
 from dispatcher.market.job_model.schedule import Visit
@@ -25,6 +26,7 @@ from dispatcher.market.shared.updates import (
     job_to_change,
     move_courier,
     open_period,
+    recorded_stops,
     remove_from_courier,
     return_to_queue,
     update_plan_columns,
@@ -36,10 +38,12 @@ from dispatcher.market.travel import etas, plans, stop_times
 from dispatcher.market.travel.estimates import follow_ready_time, reported_delay_us
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, count_follow_up, remove_detour, set_prices
+from dispatcher.money.tariffs import saturated
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 # Steps that bring a courier to a stop.
@@ -86,14 +90,14 @@ def job_cancelled(state: MarketState, event: Event) -> None:
     courier_id = job.courier_id
     if courier_id and job.job_id in state.couriers[courier_id].job_ids:
         settle(state, job, body)
+        _keep_interrupted(state, job, event, body.postings)
         remove_from_courier(state, courier_id, job.job_id, event, body)
 
 
 def job_released(state: MarketState, event: Event) -> None:
     body = event.job_released
     job = job_to_change(state, body.job_id, event)
-    if body.silent:
-        _keep_interrupted(state, job, event)
+    _keep_interrupted(state, job, event)
     drop_change(job, sentence_of(body) if body.fault == job_pb.FAULT_NOBODY else "the courier no longer has the job")
     job.release_reason = sentence(NO_CAPACITY) if body.no_room else ""
     if body.way_fare_minor_units or body.way_pay_minor_units:
@@ -107,8 +111,10 @@ def job_released(state: MarketState, event: Event) -> None:
         record_conduct(state, body.courier_id, released=1.0)
 
 
-def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None:
-    state.interrupted[job.job_id, job.courier_id] = snapshot_pb.InterruptedJob(
+def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event, paid: types_pb.Postings | None = None) -> None:
+    """Remember a job that leaves its courier, because their phone may still hold reports about it."""
+    earlier = state.kept_job(job.job_id, job.courier_id) or snapshot_pb.InterruptedJob()
+    kept = snapshot_pb.InterruptedJob(
         job_id=job.job_id,
         courier_id=job.courier_id,
         time=event.time,
@@ -117,7 +123,30 @@ def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None
         arrive_time=job.stops[FIRST].arrive_time if job.state == lifecycle.AT_PICKUP else None,
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
+        needs_operator=not event.job_released.silent,
+        paid_minor_units=saturated(ledger.earned_amount(paid, job.courier_id)) if paid else 0,
+        recorded=recorded_stops(job),
+        waiting=earlier.waiting,
+        refused=earlier.refused,
     )
+    state.keep_job(kept)
+
+
+def work_reported_late(state: MarketState, event: Event) -> None:
+    body = event.work_reported_late
+    kept = state.kept_job(body.job_id, body.courier_id) or snapshot_pb.InterruptedJob(
+        job_id=body.job_id, courier_id=body.courier_id, needs_operator=True
+    )
+    kept.waiting.extend(body.reports)
+    state.keep_job(kept)
+
+
+def cash_reported(state: MarketState, event: Event) -> None:
+    job_id, report = event.cash_reported.job_id, event.cash_reported.report
+    take_cash(job_to_change(state, job_id, event), report)
+    if report.cash.minor_units != report.cash.due_minor_units:
+        listed = state.cash_differences[job_id, report.stop] = events_pb.CashReported(job_id=job_id, report=report)
+        listed.report.time.CopyFrom(event.time)
 
 
 def job_failed(state: MarketState, event: Event) -> None:
@@ -137,12 +166,14 @@ def job_failed(state: MarketState, event: Event) -> None:
     add_waiting(job, body)
     append_line(job.pay, body.top_up)
     settle(state, job, body)
+    _keep_interrupted(state, job, event, body.postings)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, back)
 
 
 def job_handed_over(state: MarketState, event: Event) -> None:
     """Pay the courier for their part, and take the job from them. The next courier's acceptance follows."""
     body = event.job_handed_over
+    _keep_interrupted(state, state.jobs[body.job_id], event, body.postings)
     job = enter_job(state, event, body.job)
     ledger.add_to_totals(job.money, body.postings)
     open_period(state, body.courier_id)
@@ -263,6 +294,8 @@ def matching_retried(state: MarketState, event: Event) -> None:
 
 def proof_added(state: MarketState, event: Event) -> None:
     body = event.proof_added
+    if body.HasField("job"):  # only the tables have it
+        return
     job = job_to_change(state, body.job_id, event)
     if body.HasField("proof"):
         job.proofs.append(body.proof)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from dispatcher.core import commands
-from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
 from dispatcher.market.changes.follow_ups import (
@@ -17,6 +17,7 @@ from dispatcher.market.changes.follow_ups import (
 )
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import takes_cash
 from dispatcher.market.job_model.lifecycle import FOLLOW_UP_STEPS, PROGRESS_STEPS, Step, next_state, release
 from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.market.job_model.promises import trip_of
@@ -42,6 +43,19 @@ from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
 from dispatcher.market.jobs.plan_repair import keep_plan_valid
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.readiness import already_paid_us, answerable_from_us, pay_for_pickup_wait
+from dispatcher.market.jobs.reports import (
+    ARRIVED,
+    ARRIVED_AT_LAST,
+    COMPLETED,
+    FAILED,
+    PICKED_UP,
+    STEPS_AT_FIRST,
+    check_cash_reason,
+    draft_cash,
+    keep_late_report,
+    skipped_before,
+    stop_report,
+)
 from dispatcher.market.payments.odometer import reach_of, trail_of
 from dispatcher.market.shared.job_checks import check_open, held_job
 from dispatcher.market.shared.plausibility import facts, facts_of_choice, flag_progress
@@ -62,10 +76,6 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.types_pb2 import Reason
 
-ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
-FAILED, PICKED_UP = courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_PICKED_UP
-ARRIVED_AT_LAST = courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF
-_STEPS_AT_FIRST = (ARRIVED, PICKED_UP, courier_pb.PROGRESS_STEP_NO_SHOW)
 # The first and the last stop have steps of their own. A report that names its stop can use the general ones.
 _SAME_STEPS = {(FIRST, COMPLETED): PICKED_UP, (LAST, ARRIVED): ARRIVED_AT_LAST}
 
@@ -86,7 +96,7 @@ def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
         raise InvalidField(f"{field}.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
     if progress.HasField("place") and not follows_up:
         raise InvalidField(f"{field}.place", "is possible only with the steps TRY_AGAIN and RETURN", "STOP_STEP")
-    usual = FIRST if step in _STEPS_AT_FIRST else LAST
+    usual = FIRST if step in STEPS_AT_FIRST else LAST
     if not progress.stop:
         return Report(
             step, dropoff_of(job) if follows_up else job.stops[usual], state.visits[job.job_id][usual], progress
@@ -104,16 +114,25 @@ def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
 
 @decides(ReportProgressRequest)
 def report_progress(state: MarketState, request: ReportProgressRequest, context: Context) -> str:
-    """Advance a job by the step that the courier reports, at the time at which it happened."""
+    """Advance a job by the step that the courier reports, at the time at which it happened.
+
+    Return the id of the job, or nothing if the report waits for an operator.
+    """
     now_us = context.now_us
     progress, seen = request.progress, context.live.seen(request.courier_id)
-    job = held_job(state, progress.job_id, request.courier_id)
-    report = read_report(state, job, progress)
+    try:
+        job = held_job(state, progress.job_id, request.courier_id)
+        report = read_report(state, job, progress)
+    except (NotFound, NotYours, WrongState):
+        if keep_late_report(state, request, context):
+            return ""
+        raise
     if progress.nobody_there and job.state != lifecycle.PICKED_UP:
         text = "report the pickup first, or NO_SHOW if nobody is at the pickup"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     when = occurrence_of_step(state, job, report, context)
     at_us = now_us if when is None else micros(when.time)
+    job = with_cash(state, job, report, at_us, context)
     if report.step in FOLLOW_UP_STEPS:
         implausible = facts_of_choice(job, progress)
         choose_follow_up(state, job, report.stop, progress, lifecycle.COURIER, at_us, context)
@@ -138,6 +157,19 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
             if (body := event.WhichOneof("body")) in STEPS:
                 getattr(event, body).occurred.CopyFrom(when)
     return job.job_id
+
+
+def with_cash(
+    state: MarketState, job: job_pb.Job, report: Report, at_us: int, drafts: Drafts, field: str = "progress"
+) -> job_pb.Job:
+    """Draft the cash of the stops that a report ends, before its step can raise the fare. Return the job with it."""
+    progress = report.progress
+    if not (takes_cash(job) or progress.cash_minor_units):
+        return job
+    taken = stop_report(state, job, job.courier_id, progress, at_us, field)
+    check_cash_reason(taken.cash, progress)
+    is_reached = taken.step in (ARRIVED, COMPLETED) or (progress.nobody_there and may_follow_up(state, job))
+    return draft_cash(job, [*(skipped_before(job, taken) if is_reached else ()), taken], drafts)
 
 
 def draft_consequences(

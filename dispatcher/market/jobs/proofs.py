@@ -10,7 +10,8 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import BETWEEN, LAST, latest_attempt, stop_of, stop_text
-from dispatcher.market.shared.job_checks import job_aboard
+from dispatcher.market.jobs.reports import part_in
+from dispatcher.market.shared.job_checks import ended_job, job_aboard
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import events_pb2 as events_pb
@@ -42,15 +43,23 @@ MAX_PROOFS = 5
 
 @decides(commands.AddProof)
 def add_proof(state: MarketState, request: commands.AddProof, context: Context) -> str:
-    """Add a file to a job that the courier has picked up. A file that the job already has changes nothing."""
-    job, proof = job_aboard(state, request.job_id, request.courier_id, "a proof"), copied(request.proof)
+    """Add a file to a job that the courier has picked up, or that has left them. A known file changes nothing."""
+    job, proof = ended_job(state, request.job_id, context.past), copied(request.proof)
+    is_own = job.courier_id == request.courier_id
+    has_finished = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    if (is_own and (job.state in lifecycle.HELD or has_finished)) or not part_in(state, job, request.courier_id):
+        job_aboard(state, job.job_id, request.courier_id, "a proof")
     proof.stop = (latest_attempt(job, stop_of(job, proof.stop)) if proof.stop else job.stops[LAST]).stop_id
     if any((known.kind, known.sha256, known.stop) == (proof.kind, proof.sha256, proof.stop) for known in job.proofs):
         return job.job_id
-    if sum(known.stop == proof.stop for known in job.proofs) >= MAX_PROOFS:
+    # An earlier courier leaves a place for the proof of the present one.
+    if sum(known.stop == proof.stop for known in job.proofs) >= (MAX_PROOFS if is_own else MAX_PROOFS - 1):
         raise WrongState("PROOFS_FULL", f"a stop can have at most {MAX_PROOFS} files", job_id=job.job_id)
     event = context.add(proof_added=events_pb.ProofAdded(job_id=job.job_id, courier_id=request.courier_id, proof=proof))
     event.proof_added.proof.add_time.CopyFrom(timestamp(context.now_us))
+    if job.job_id not in state.jobs:
+        event.proof_added.job.CopyFrom(job)
+        event.proof_added.job.MergeFrom(job_pb.Job(proofs=[event.proof_added.proof], sequence=event.sequence))
     return job.job_id
 
 

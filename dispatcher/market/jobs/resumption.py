@@ -1,6 +1,6 @@
 """Give a job back to a courier who lost it because their phone was silent, and who reports work on it afterwards.
 
-If the job cannot return to them, a human reviews the report. In both cases, the report is then decided as usual.
+If the job cannot return to them, the report waits for an operator like any late one (dispatcher.market.jobs.reports).
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import requeued
-from dispatcher.market.job_model.stops import DROPOFF_ID, FIRST, PICKUP_ID, key_of, point_of
+from dispatcher.market.job_model.stops import FIRST, PICKUP_ID, key_of, point_of
 from dispatcher.market.jobs.progress import occurrence_of_step, read_report
+from dispatcher.market.jobs.reports import GIVING_UP
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay, open_offers, withdrawal
 from dispatcher.market.rounds.plan_checks import most_jobs, plan_with
-from dispatcher.market.shared.plausibility import flag_progress
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -25,11 +25,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
-
-# Reports that do not claim the job.
-GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW, *lifecycle.FOLLOW_UP_STEPS)
 
 
 def prepare_report(state: MarketState, request: ReportProgressRequest, context: Context) -> None:
@@ -48,21 +44,19 @@ def return_job(
 ) -> None:
     """Draft the next step that returns an interrupted job to its courier, who was last ``seen`` there.
 
-    The steps continue the shift and accept the job again. If the job cannot return, the only step asks for a review.
+    The steps continue the shift and accept the job again. If the job cannot return, there is no step.
     """
     now_us = context.now_us
     job, courier = state.jobs.get(kept.job_id), state.couriers[kept.courier_id]
     if job is None or not can_return(state, job, kept, now_us):
-        _ask_for_review(state, request, kept, now_us, context)
-    elif courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        return
+    if courier.state == courier_pb.COURIER_STATE_OFFLINE:
         _continue_shift(state, courier, job, kept, seen, context)
     elif job.state == lifecycle.EXPIRED:
         context.add(job_queued=requeued(job))
     else:
         plan = plan_with(state, courier, job.job_id, state.position_delta(kept.courier_id, seen), now_us)
-        if plan.overload:
-            _ask_for_review(state, request, kept, now_us, context)
-        else:
+        if not plan.overload:
             _give_back(state, job, kept, plan.stops, now_us, context)
             _repeat_arrival(kept, request.progress, context)
             if key_of(plan.stops[0]) == state.visits[job.job_id][FIRST].key:
@@ -74,7 +68,8 @@ def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.Interrupte
     courier_id = kept.courier_id
     job_count = len(state.couriers[courier_id].job_ids) + 1
     return (
-        job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
+        not kept.needs_operator
+        and job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
         and job.trip_distance_metres == kept.trip_distance_metres
         and job_count <= most_jobs(state, job_count)
         and not any(map(PSEUDONYM.fullmatch, (job.client_id, courier_id)))
@@ -160,16 +155,3 @@ def _imply_pickup(
     earliest_us = max(micros(kept.assign_time), micros(kept.arrive_time))
     occurred = events_pb.Occurred(time=timestamp(max(at_us - span(job.trip_duration), earliest_us)))
     context.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=kept.courier_id, occurred=occurred))
-
-
-def _ask_for_review(
-    state: MarketState, request: ReportProgressRequest, kept: snapshot_pb.InterruptedJob, now_us: int, drafts: Drafts
-) -> None:
-    """Flag the report, once for each kind of step."""
-    if request.progress.step not in kept.flagged_steps:
-        fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB, accepted_pay=kept.pay.total)
-        stop_id = 0 if request.progress.stop in (PICKUP_ID, DROPOFF_ID) else request.progress.stop
-        flag = pb.ProgressFlag(
-            courier_id=kept.courier_id, job_id=kept.job_id, step=request.progress.step, stop=stop_id, facts=[fact]
-        )
-        flag_progress(state, flag, now_us, drafts)

@@ -43,6 +43,11 @@ def operator_acted(state: MarketState, event: Event) -> None:
             state.own_limits[about.client_id] = copied(about.client_limits)
     if about.kind == pb.INTERVENTION_KIND_SET_CLIENT_TARIFF:
         state.client_tariffs.setdefault(about.client_id, []).append(copied(about.client_tariff))
+    if about.job_ids and (kept := state.kept_job(about.job_ids[0], about.courier_id)):
+        kept.paid_minor_units += courier_amount(body.postings, about.courier_id)
+        if about.kind == pb.INTERVENTION_KIND_REFUSE_REPORT:
+            kept.refused.extend(kept.waiting)
+            _end_wait(state, kept, event)
     if about.kind != pb.INTERVENTION_KIND_ADJUST_PAY:
         return
     while state.adjustments and micros(next(iter(state.adjustments.values())).time) < state.time_us - CORRECTABLE_US:
@@ -55,6 +60,22 @@ def operator_acted(state: MarketState, event: Event) -> None:
         state.adjustments[body.decision_id] = snapshot_pb.CorrectableAdjustment(
             decision_id=body.decision_id, courier_id=about.courier_id, left_minor_units=amount, time=event.time
         )
+
+
+def lost_job_completed(state: MarketState, event: Event) -> None:
+    body = event.lost_job_completed
+    ended_job_changed(state, event)
+    if kept := state.kept_job(body.job.job_id, body.courier_id):
+        kept.recorded.extend(body.reports)
+        _end_wait(state, kept, event)
+
+
+def _end_wait(state: MarketState, kept: snapshot_pb.InterruptedJob, event: Event) -> None:
+    """Take a courier's late reports off the desk."""
+    del kept.waiting[:]
+    kept.needs_operator = True
+    kept.time.CopyFrom(event.time)
+    state.keep_job(kept)
 
 
 def ended_job_changed(state: MarketState, event: Event) -> None:

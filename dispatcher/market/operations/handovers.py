@@ -129,8 +129,6 @@ def _with_stop(
         fill_trip(state, changed, now_us, driven)
     drop_change(changed, BY_OPERATOR)
     forget_courier(changed)
-    for stop in changed.stops:
-        stop.ClearField("reason")  # an erasure finds the job only by its present courier
     return changed
 
 

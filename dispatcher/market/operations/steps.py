@@ -4,42 +4,39 @@ from __future__ import annotations
 
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import moment_text
-from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import STEPS, micros, span, timestamp
 from dispatcher.market.changes.follow_ups import choose_follow_up
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import post_cash
 from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     PICKUP_ID,
-    close_stops,
     end_stop,
-    is_returning,
     stop_of,
 )
 from dispatcher.market.jobs.progress import (
-    COMPLETED,
-    FAILED,
     draft_consequences,
     draft_step,
     previous_step_us,
     read_report,
+    with_cash,
 )
-from dispatcher.market.jobs.resumption import GIVING_UP, can_return, return_job
+from dispatcher.market.jobs.reports import COMPLETED, FAILED, GIVING_UP, adds_to, part_in, stop_report, with_skipped
+from dispatcher.market.jobs.resumption import can_return, return_job
 from dispatcher.market.operations.decide import about_job
+from dispatcher.market.operations.late_reports import accept, end_if_delivered, first_reporter
 from dispatcher.market.shared.interventions import check_reason, record
 from dispatcher.market.shared.job_checks import check_at_most, ended_job
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.money import ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.operations_service_pb2 import Completion, InterveneRequest
+from gig.v1.snapshot_pb2 import InterruptedJob
 
 
 @decides(pb.INTERVENTION_KIND_COMPLETE_JOB, pb.INTERVENTION_KIND_RECORD_STEP)
@@ -49,17 +46,11 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     job = ended_job(state, context.item_id, context.past)
     seen = context.live.seen(job.courier_id)
     is_end = step == COMPLETED and done.stop in (0, job.stops[LAST].stop_id)
-    if is_end and lifecycle.is_lost(job):
-        _complete_lost_job(state, job, request, context.now_us, context)
+    if part := _late_step(state, job, request, context.now_us):
+        accept(state, job, part, request, context)
         return job.job_id
-    _check_held(job)
-    progress = courier_pb.Progress(
-        step=step,
-        stop=done.stop,
-        nobody_there=done.nobody_there,
-        place=done.place if done.HasField("place") else None,
-        reason=request.reason if step in GIVING_UP else "",
-    )
+    _check_held(job, done.courier_id)
+    progress = _progress(request)
     report = read_report(state, job, progress, "completion")
     if step == FAILED and job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is not picked up: record the pickup first, or unassign or cancel the job"
@@ -68,6 +59,7 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     at_us = _checked_time(state, done, previous_us, context.now_us)
     kind = pb.INTERVENTION_KIND_COMPLETE_JOB if is_end else pb.INTERVENTION_KIND_RECORD_STEP
     record(context, kind, request, **about_job(job), stop=report.stop.purpose, stop_id=report.stop.stop_id)
+    job = with_cash(state, job, report, at_us, context, "completion")
     if step in lifecycle.FOLLOW_UP_STEPS:
         choose_follow_up(state, job, report.stop, progress, lifecycle.OPERATOR, at_us, context)
         return job.job_id
@@ -82,10 +74,17 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
 
 
 def prepare_completion(state: MarketState, request: InterveneRequest, context: Context) -> None:
-    """Draft the next step that returns a job to the courier who last lost it to silence, as their own report would."""
-    done, job = request.completion, state.jobs.get(context.item_id)
+    """Draft the next step that returns a job to the courier who last lost it to silence, as their own report would.
+
+    For other work on a job that has left its courier, prepare as for a late report.
+    """
+    done, job = request.completion, ended_job(state, context.item_id, context.past)
+    if part := _late_step(state, job, request, context.now_us):
+        end_if_delivered(state, job, part, request, context)
+        return
     kept = next((row for row in reversed(state.interrupted.values()) if row.job_id == context.item_id), None)
-    if job is None or kept is None or done.step in GIVING_UP or not can_return(state, job, kept, context.now_us):
+    is_possible = job.job_id in state.jobs and not done.courier_id and done.step not in GIVING_UP
+    if kept is None or not is_possible or not can_return(state, job, kept, context.now_us):
         return
     check_reason(request)
     stop_of(job, done.stop or PICKUP_ID, "completion.stop")
@@ -96,44 +95,47 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
     )
 
 
-def _complete_lost_job(
-    state: MarketState, job: job_pb.Job, request: InterveneRequest, now_us: int, drafts: Drafts
-) -> None:
-    """Complete a job that the market has ended after lost contact: post the rest of fare and pay, and the cash."""
-    if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(job.courier_id):
-        raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
-    at_us = _checked_time(state, request.completion, previous_step_us(job), now_us)
-    at, rule = timestamp(min(at_us, micros(job.end_time))), state.policy_of(job).jobs.lost_contact
-    shares = rule.fare_basis_points, rule.pay_basis_points
-    postings = ledger.lost_contact(job, *shares, state.policy.tax_basis_points, rest=True)
-    post_cash(postings, job, [stop.stop_id for stop in job.stops if stop.state == job_pb.STOP_STATE_CANCELLED])
-    record(drafts, pb.INTERVENTION_KIND_COMPLETE_JOB, request, postings, **about_job(job))
-    event = drafts.add(lost_job_completed=events_pb.LostJobCompleted(job=job))
-    done = event.lost_job_completed.job
-    for stop in done.stops:
-        if stop.state == job_pb.STOP_STATE_CANCELLED:
-            end_stop(done, stop, at)
-    close_stops(done)
-    done.sequence, done.ended_by = event.sequence, lifecycle.OPERATOR
-    done.end_time.CopyFrom(at)
-    done.end_report_time.CopyFrom(job.end_time)
-    for name in ("end_reason", "fault", "fault_reason", "why"):
-        done.ClearField(name)
-    done.state = lifecycle.FAILED if is_returning(job) else lifecycle.COMPLETED
-    ledger.add_to_totals(done.money, postings)
+def _progress(request: InterveneRequest) -> courier_pb.Progress:
+    """Return the report that the courier would have made."""
+    done = request.completion
+    return courier_pb.Progress(
+        step=done.step or COMPLETED,
+        stop=done.stop,
+        nobody_there=done.nobody_there,
+        place=done.place if done.HasField("place") else None,
+        reason=request.reason if done.step in GIVING_UP else "",
+        cash_minor_units=done.cash_minor_units if done.HasField("cash_minor_units") else None,
+        cash_reason=done.cash_reason.strip() or request.reason,
+    )
 
 
-def _check_held(job: job_pb.Job) -> None:
+def _late_step(state: MarketState, job: job_pb.Job, request: InterveneRequest, now_us: int) -> InterruptedJob | None:
+    """Return the courier's part with the step among its waiting reports, if it ends a stop that has left them."""
+    done, progress = request.completion, _progress(request)
+    holder_id = job.courier_id if job.HasField("assign_time") else ""
+    if (part := part_in(state, job, done.courier_id or holder_id or first_reporter(state, job.job_id))) is None:
+        return None
+    report = stop_report(state, job, part.courier_id, progress, now_us, "completion")
+    is_open = part.courier_id == holder_id and stop_of(job, report.stop).state == job_pb.STOP_STATE_OPEN
+    if is_open or report.step not in (COMPLETED, FAILED) or not adds_to(part.recorded, report, progress):
+        return None
+    if adds_to(part.waiting, report, progress):
+        report.time.CopyFrom(timestamp(_checked_time(state, done, micros(part.assign_time), now_us)))
+        part.waiting.extend(with_skipped(job, part, report))
+    return part
+
+
+def _check_held(job: job_pb.Job, courier_id: str) -> None:
     """Raise an error that says what to do, unless a courier has accepted the job and has not ended it."""
+    if courier_id not in ("", job.courier_id):
+        raise InvalidField("completion.courier_id", "has not held this job, or this step of theirs is recorded already")
     if job.state in lifecycle.HELD:
         return
     text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}"
     if job.state in lifecycle.UNASSIGNED:
-        text += " and has no courier: assign it first, or adjust an offline courier's pay and cancel the job"
+        text += " and has no courier: assign it first, or name its earlier courier in completion.courier_id"
     elif job.state == lifecycle.EXPIRED:
         text += ": retry its matching first"
-    elif lifecycle.is_lost(job):
-        text += ": the market has ended it after losing contact. If it was done, complete the whole job"
     raise WrongState("JOB_STATE", text, job_id=job.job_id, state=lifecycle.state_name(job.state))
 
 

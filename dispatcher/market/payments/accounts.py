@@ -9,15 +9,12 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
 from dispatcher.core.times import timestamp
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import Report, add_cash, takes_cash
-from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.shared.interventions import record
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import accounts
 from dispatcher.money.months import month_of, sign_of
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as months_pb
@@ -25,45 +22,22 @@ from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import SettleAccountRequest
 
-COMPLETED, FAILED = courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED
 ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
 
 
 def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
-    """Complete the postings of a decision: add the cash that a courier has taken, and mark what goes on account.
+    """Mark the postings of a decision that go on account.
 
     Every decision with postings passes through here. ``state``: before the events.
     """
-    ended: set[int] = set()
     for event in events:
         kind = event.WhichOneof("body")
         if kind not in WITH_POSTINGS:
             continue
         body = getattr(event, kind)
         job = _job(state, paid_for(body)[0], events)
-        if (
-            job is not None
-            and takes_cash(job)
-            and (isinstance(body, Report) or (kind == "job_failed" and body.returned))
-        ):
-            stops = {key: served for key, served in _stops_ended_by(body, job).items() if key not in ended}
-            ended.update(stops)
-            add_cash(body, job, [key for key, served in stops.items() if served])
         if body.postings.legs and _is_on_account(state, job, body.postings):
             body.postings.on_account = True
-
-
-def _stops_ended_by(body: Report, job: job_pb.Job) -> dict[int, bool]:
-    """Return the ids of the stops that a report ends, and whether each was served. A decision reports on one job.
-
-    Apps may skip reports, so a report about the last stop ends all stops before it as served.
-    """
-    *earlier, last = open_stops(job)
-    stop_id, step = (body.stop, body.step) if isinstance(body, events_pb.StopReported) else (last.stop_id, COMPLETED)
-    stops = {stop.stop_id: True for stop in earlier if stop_id == last.stop_id}
-    if step in (COMPLETED, FAILED):
-        stops[stop_id] = step == COMPLETED
-    return stops
 
 
 def _job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]) -> job_pb.Job | None:

@@ -11,6 +11,7 @@ market.
 
 from dispatcher.market.queries.jobs import (
     candidate,
+    cash_differences,
     check_open_jobs,
     closed_offer,
     courier_for_recipient,
@@ -18,6 +19,7 @@ from dispatcher.market.queries.jobs import (
     find_series,
     job,
     jobs,
+    late_reports,
     longest_waits,
     lost_job_sentence,
     lost_jobs,
@@ -100,6 +102,7 @@ __all__ = [
     "balance",
     "blocked_with",
     "candidate",
+    "cash_differences",
     "check_erasable",
     "check_not_reviewed",
     "check_open_jobs",
@@ -131,6 +134,7 @@ __all__ = [
     "is_signed_out",
     "job",
     "jobs",
+    "late_reports",
     "logged_position_times_us",
     "logged_positions_e7",
     "longest_waits",

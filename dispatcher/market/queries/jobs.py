@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
@@ -19,11 +19,13 @@ from dispatcher.market.shared import client_limits as limits
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import ClosedOffer
 from dispatcher.market.travel import disclosure
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1.snapshot_pb2 import InterruptedJob
 
 # --- Jobs and offers
 
@@ -148,3 +150,13 @@ def lost_jobs(market: Market) -> Iterator[lost_contact.LostJob]:
 def lost_job_sentence(market: Market, lost: lost_contact.LostJob, now_us: int) -> str:
     """Return what happens to a job after lost contact with its courier, and what the operator can do."""
     return lost_contact.task_sentence(market.state, lost, now_us)
+
+
+def late_reports(market: Market) -> Iterable[InterruptedJob]:
+    """Return the reports that wait for an operator, for each job and courier."""
+    return market.state.reported_late.values()
+
+
+def cash_differences(market: Market) -> Iterable[events_pb.CashReported]:
+    """Return the last day's reports of another amount of cash than was due."""
+    return market.state.cash_differences.values()

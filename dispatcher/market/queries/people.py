@@ -278,7 +278,8 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
         return found is not None
     # A courier who has been online since then has chosen to go offline.
     since_us = max(micros(found.online_time), state.time_us - LATE_REPORT_US)
-    return any(row.courier_id == courier_id and micros(row.time) > since_us for row in state.interrupted.values())
+    kept = (*state.interrupted.values(), *state.reported_late.values())
+    return any(row.courier_id == courier_id and not row.needs_operator and micros(row.time) > since_us for row in kept)
 
 
 # --- Devices. Their times are wall-clock times in microseconds.

@@ -120,10 +120,3 @@ def review_decided(state: MarketState, event: Event) -> None:
     decided = event.review_decided.job
     if decided.job_id in state.jobs:
         state.jobs[decided.job_id].CopyFrom(decided)
-
-
-def progress_flagged(state: MarketState, event: Event) -> None:
-    """Note the flagged step of a job that was interrupted. A human decides the rest in a review."""
-    flag = event.progress_flagged.flag
-    if (kept := state.interrupted.get((flag.job_id, flag.courier_id))) is not None:
-        kept.flagged_steps.append(flag.step)

@@ -56,13 +56,8 @@ def job_of_client(state: MarketState, job_id: str, client_id: str) -> job_pb.Job
 
 def held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job:
     """Return a job that the courier has accepted and not finished. Raise NotFound, NotYours or WrongState."""
-    if (kept := state.interrupted.get((job_id, courier_id))) is not None:
-        advice = (
-            "it cannot return to you. A human reviews your report, and decides about your pay"
-            if kept.flagged_steps
-            else "if you have worked on it, report PICKED_UP"
-        )
-        text = f"job {job_id!r} left you while your phone was silent: {advice}"
+    if (kept := state.interrupted.get((job_id, courier_id))) is not None and not kept.needs_operator:
+        text = f"job {job_id!r} left you while your phone was silent: if you have worked on it, report PICKED_UP"
         raise NotYours("NOT_YOUR_JOB", text, job_id=job_id)
     job = state.job(job_id)
     if job.courier_id != courier_id or job.state not in lifecycle.HELD:
@@ -113,7 +108,7 @@ def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
     if lifecycle.is_lost(job):
         text += (
             f": it was ended at {time_text(micros(job.end_time), state.time_zone)} because your phone was silent. "
-            "If you did the work, ask an operator to complete the job, "
+            "If you did the work, report it, "
             "or call ContestDecision with the decision_id of the notice"
         )
     elif job.ended_by == job_pb.ACTOR_OPERATOR:

@@ -140,8 +140,6 @@ def flag_progress(state: MarketState, flag: pb.ProgressFlag, now_us: int, drafts
     Later flags are added to the open review of the courier's flags while its text is not full.
     """
     body, flag_review = draft_flag(state, flag, drafts)
-    if _is_interrupted(flag):
-        flag_review.statement += " To pay for the work, overturn this flag with a compensation."
     review = _shared_review(state, flag.courier_id)
     if review is None or not fits_statement(review, flag_review.statement):
         body.review_id = open_review(state, drafts, now_us, flag_review).review_id

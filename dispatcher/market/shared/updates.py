@@ -217,6 +217,21 @@ def remove_from_courier(
     clock.end_job(body.unproven_basis_points)
 
 
+def recorded_stops(job: job_pb.Job) -> list[events_pb.StopReport]:
+    """Return the step and the amount of cash of each stop that has ended or has cash."""
+    steps = {
+        job_pb.STOP_STATE_SERVED: courier_pb.PROGRESS_STEP_COMPLETED,
+        job_pb.STOP_STATE_FAILED: courier_pb.PROGRESS_STEP_FAILED,
+    }
+    return [
+        events_pb.StopReport(
+            stop=stop.stop_id, step=steps.get(stop.state), cash={"minor_units": stop.cash_taken.minor_units}
+        )
+        for stop in job.stops
+        if stop.state in steps or stop.HasField("cash_taken")
+    ]
+
+
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
     """Add postings to a courier's earnings in the shift and in the open pay period."""
     courier = state.couriers[courier_id]

@@ -27,10 +27,14 @@ def drop_change(job: job_pb.Job, reason: str) -> None:
 
 
 def forget_courier(job: job_pb.Job) -> None:
-    """Remove the former courier's id and free text from the job's change, in place.
+    """Remove the former courier's id and free text from the job's stops and its change, in place.
 
     Erasure finds the stored record of a job only by its present courier.
     """
+    for stop in job.stops:
+        stop.ClearField("reason")
+        if stop.cash_taken.reason:
+            stop.cash_taken.ClearField("reason")
     if job.change.courier_id:
         job.change.ClearField("courier_id")
         if job.change.state != WITHDRAWN:

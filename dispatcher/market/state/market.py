@@ -144,8 +144,12 @@ class MarketState:
     columns: CourierColumns = field(default_factory=CourierColumns)
     # job id -> courier id -> for how long the job is not offered to the courier
     exclusions: dict[str, dict[str, Exclusion]] = field(default_factory=dict)
-    # (job id, courier id) -> a job that the courier lost because their phone was silent; in order of time
+    # (job id, courier id) -> a job that has left the courier before its completion; in order of time
     interrupted: OrderedDict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=OrderedDict)
+    # The same records while they have reports that wait for an operator. These never expire.
+    reported_late: dict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=dict)
+    # (job id, stop id) -> a recent report of another amount than was due, without postings; in order of arrival
+    cash_differences: dict[tuple[str, int], events_pb.CashReported] = field(default_factory=dict)
     # zone name -> courier id -> place; in the order of rank
     zone_queues: dict[str, ZoneQueue] = field(default_factory=dict)
     # courier id -> zone of the queue that the courier is in; follows from zone_queues
@@ -294,6 +298,17 @@ class MarketState:
             if visit.key.stop_id == stop_id:
                 return visit
         raise KeyError(stop_id)
+
+    def kept_job(self, job_id: str, courier_id: str) -> snapshot_pb.InterruptedJob | None:
+        """Return the record of a job that has left a courier, or None."""
+        return self.reported_late.get((job_id, courier_id)) or self.interrupted.get((job_id, courier_id))
+
+    def keep_job(self, kept: snapshot_pb.InterruptedJob) -> None:
+        """Store such a record as the newest one, among those that wait for an operator or among the others."""
+        key = kept.job_id, kept.courier_id
+        for records in (self.interrupted, self.reported_late):
+            records.pop(key, None)
+        (self.reported_late if kept.waiting else self.interrupted)[key] = kept
 
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""

@@ -68,6 +68,16 @@ class CourierService:
 
         return await self._served.submit(command_of(self._served, call), view)
 
+    async def report_progress(self, call: Call[pb.ReportProgressRequest]) -> pb.ReportProgressResponse:
+        command, job_id = command_of(self._served, call), call.request.progress.job_id
+
+        def view(market: Market) -> pb.ReportProgressResponse:
+            if market.subject(command.identity):
+                return pb.ReportProgressResponse(job=queries.jobs(market).get(job_id))
+            return pb.ReportProgressResponse(job=_own_job(market, job_id, call.request.courier_id), waits_for_desk=True)
+
+        return await self._served.submit(command, view)
+
     async def request_advice(self, call: Call[pb.RequestAdviceRequest]) -> pb.RequestAdviceResponse:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)
         served.positions.record_contact(courier_id)
@@ -108,12 +118,14 @@ class CourierService:
         )
         # Check that the market accepts the proof. Then store the file before the event, so that no event names a
         # missing file.
-        await served.read(lambda market: market.decide(command, served.clock.now()))
+        await served.with_past_job(
+            lambda one: served.read(lambda market: market.decide(one, served.clock.now())), command
+        )
         await proof_files.save(
             served.database.pool, served.market_id, request.job_id, proof.sha256, request.content, served.clock.now()
         )
         return await served.submit(
-            command, lambda market: pb.AddProofResponse(job=queries.jobs(market).get(request.job_id))
+            command, lambda market: pb.AddProofResponse(job=_own_job(market, request.job_id, request.courier_id))
         )
 
     async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
@@ -173,3 +185,9 @@ class CourierService:
         if call.caller.role == COURIER:
             self._served.positions.record_contact(courier_id)
         return await self._served.read(view)
+
+
+def _own_job(market: Market, job_id: str, courier_id: str) -> job_pb.Job | None:
+    """Return a job in memory, unless it has gone to the queue or to another courier."""
+    job = queries.jobs(market).get(job_id)
+    return job if job is not None and job.courier_id == courier_id and job.HasField("assign_time") else None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 import numpy as np
 
@@ -11,9 +11,12 @@ from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import micros, timestamp
+from dispatcher.explain.narrator import Narrator
+from dispatcher.explain.timeline.jobs import reports
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.parameters import position_limit_us
 from gig.v1 import oversight_service_pb2 as pb
+from gig.v1.events_pb2 import StopReport
 from services.runtime.steps import Steps
 from services.worker.dispatch.set_aside import Incident
 from services.worker.host.served_market import ServedMarket
@@ -77,6 +80,7 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     listed = {item.subject for item in found}
     yield from late_jobs(sources, listed)
     yield from long_waits(sources, listed)
+    yield from _reports(sources.served.market)
     yield from reviews_due(sources)
     yield from postponed_erasures(sources)
     yield from stale_rounds(sources)
@@ -105,6 +109,30 @@ def _lost_jobs(served: ServedMarket) -> Iterator[pb.AttentionItem]:
             since=timestamp(lost.silent_since_us),
             sentence=queries.lost_job_sentence(market, lost, now),
         )
+
+
+def _reports(market: Market) -> Iterator[pb.AttentionItem]:
+    for late in queries.late_reports(market):
+        advice = "This report came after the job or its stop had left the courier: accept it or refuse it."
+        yield _of_reports(market, pb.ATTENTION_KIND_LATE_REPORT, late.job_id, late.waiting, advice)
+    for cash in queries.cash_differences(market):
+        advice = "The books have the amount that the courier reported."
+        yield _of_reports(market, pb.ATTENTION_KIND_CASH_DIFFERENCE, cash.job_id, [cash.report], advice)
+
+
+def _of_reports(
+    market: Market, kind: pb.AttentionKind, job_id: str, reported: Sequence[StopReport], advice: str
+) -> pb.AttentionItem:
+    first = reported[0]
+    return pb.AttentionItem(
+        id=market.derived_id("report", str(kind), job_id, first.courier_id, str(first.stop)),
+        kind=kind,
+        subject=job_id,
+        job_id=job_id,
+        courier_id=first.courier_id,
+        since=first.time,
+        sentence=f"{advice} {reports(reported, Narrator(market))}",
+    )
 
 
 def _stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
@@ -161,12 +189,14 @@ URGENCY = complete(
         pb.ATTENTION_KIND_ALERT: 2,
         # Somebody or something is on board.
         pb.ATTENTION_KIND_LOST_CONTACT: 3,
+        pb.ATTENTION_KIND_LATE_REPORT: 3,
         # A client waits.
         pb.ATTENTION_KIND_STUCK_JOB: 4,
         pb.ATTENTION_KIND_LATE_JOB: 5,
         pb.ATTENTION_KIND_LONG_WAIT: 6,
         pb.ATTENTION_KIND_ROUTER_DOWN: 7,
         pb.ATTENTION_KIND_REVIEW_DUE: 8,
+        pb.ATTENTION_KIND_CASH_DIFFERENCE: 8,
         pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,
         pb.ATTENTION_KIND_STALE_POSITION: 10,
     },

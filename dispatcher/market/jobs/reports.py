@@ -1,0 +1,159 @@
+"""What a courier reports about a stop: the cash that they took, and work on a job that has left them.
+
+A late report is never dropped. It waits for an operator (dispatcher.market.operations.late_reports).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from dispatcher.core import money
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import due_at, take_cash
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, latest_attempt, stop_of
+from dispatcher.market.shared.job_checks import ended_job
+from dispatcher.market.shared.updates import recorded_stops
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context
+from dispatcher.policy.defaults import most_cash
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1.events_pb2 import StopReport
+from gig.v1.snapshot_pb2 import InterruptedJob
+
+ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
+FAILED, PICKED_UP = courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_PICKED_UP
+ARRIVED_AT_LAST, NO_SHOW = courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF, courier_pb.PROGRESS_STEP_NO_SHOW
+STEPS_AT_FIRST = (ARRIVED, PICKED_UP, NO_SHOW)
+# Reports that do not claim the job.
+GIVING_UP = (FAILED, NO_SHOW, *lifecycle.FOLLOW_UP_STEPS)
+_GENERAL_STEPS = {PICKED_UP: COMPLETED, NO_SHOW: FAILED, ARRIVED_AT_LAST: ARRIVED}
+# How many late reports of one step can wait, each with another amount of cash.
+MOST_VERSIONS = 3
+
+
+# --- Cash
+
+
+def stop_report(
+    state: MarketState, job: job_pb.Job, courier_id: str, progress: courier_pb.Progress, at_us: int, field: str
+) -> StopReport:
+    """Return a step with its stop and its cash. Raise InvalidField for a part of ``field``."""
+    stop = job.stops[FIRST if progress.step in STEPS_AT_FIRST else LAST]
+    if progress.stop:
+        stop = latest_attempt(job, stop_of(job, progress.stop, f"{field}.stop"))
+    report = _as_due(job, courier_id, stop, _GENERAL_STEPS.get(progress.step, progress.step), at_us)
+    if progress.HasField("cash_minor_units"):
+        if report.step not in (COMPLETED, FAILED):
+            raise InvalidField(
+                f"{field}.cash_minor_units", "is possible only with a step that ends a stop", "STOP_STEP"
+            )
+        if progress.cash_minor_units > (most := due_at(job, stop) + most_cash(state.policy)):
+            text = f"must be at most {most} ({money.text(most, state.policy.currency_code)})"
+            raise InvalidField(f"{field}.cash_minor_units", text, "CASH_TOO_HIGH")
+        report.cash.minor_units, report.cash.reason = progress.cash_minor_units, progress.cash_reason.strip()
+    return report
+
+
+def _as_due(
+    job: job_pb.Job, courier_id: str, stop: job_pb.JobStop, step: courier_pb.ProgressStep, at_us: int
+) -> StopReport:
+    due = due_at(job, stop) if step == COMPLETED else 0
+    cash = job_pb.CashTaken(minor_units=due, due_minor_units=due)
+    return StopReport(courier_id=courier_id, stop=stop.stop_id, step=step, cash=cash, time=timestamp(at_us))
+
+
+def skipped_before(job: job_pb.Job, report: StopReport) -> list[StopReport]:
+    """Return the reports that one about the last stop implies: apps may skip the stops that they serve as ordered."""
+    return [
+        _as_due(job, report.courier_id, stop, COMPLETED, micros(report.time))
+        for stop in job.stops[:LAST]
+        if report.stop == job.stops[LAST].stop_id and stop.purpose != HANDOVER
+        if stop.state in (job_pb.STOP_STATE_OPEN, job_pb.STOP_STATE_CANCELLED)
+    ]
+
+
+def check_cash_reason(cash: job_pb.CashTaken, progress: courier_pb.Progress) -> None:
+    """Raise InvalidField if a courier knowingly reports another amount than is due, and does not say why."""
+    is_shown = progress.HasField("shown_cash_minor_units") and cash.minor_units == progress.shown_cash_minor_units
+    if cash.minor_units != cash.due_minor_units and not (is_shown or cash.reason):
+        text = f"is required, because {cash.due_minor_units} is due. If the app showed another amount, send it too"
+        raise InvalidField("progress.cash_reason", f"{text}, in shown_cash_minor_units", "REASON_REQUIRED")
+
+
+def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -> job_pb.Job:
+    """Draft the cash of the stops at which some is due or taken. Return a copy of the job that has it."""
+    job = copied(job)
+    for report in reports:
+        if report.cash.minor_units or report.cash.due_minor_units:
+            postings = take_cash(job, report)
+            drafts.add(cash_reported=events_pb.CashReported(job_id=job.job_id, report=report, postings=postings))
+    return job
+
+
+# --- Late reports
+
+
+def part_in(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
+    """Return a copy of what the market knows about a courier's work on a job, or None if they never held it."""
+    kept = state.kept_job(job.job_id, courier_id)
+    if job.courier_id != courier_id or not job.HasField("assign_time"):
+        return kept and copied(kept)
+    part = copied(kept or InterruptedJob(job_id=job.job_id, courier_id=courier_id))
+    if not part.HasField("pay"):
+        part.pay.CopyFrom(job.pay)
+        part.paid_minor_units = job.money.pay_minor_units + job.money.held_minor_units + job.money.refused_minor_units
+    served = {one.stop for one in part.recorded if one.step == COMPLETED}
+    part.recorded.extend(one for one in recorded_stops(job) if one.stop not in served)
+    return part
+
+
+def adds_to(earlier: Iterable[StopReport], report: StopReport, progress: courier_pb.Progress) -> bool:
+    """Return whether a report says more than the earlier ones: a further step at its stop, or another amount."""
+    known = [one for one in earlier if one.stop == report.stop and one.step in (report.step, COMPLETED)]
+    return not known or (
+        progress.HasField("cash_minor_units") and report.cash.minor_units != known[LAST].cash.minor_units
+    )
+
+
+def with_skipped(job: job_pb.Job, part: InterruptedJob, report: StopReport) -> list[StopReport]:
+    """Return a late report, after those that a delivery implies for the stops that the courier has not ended."""
+    ended = {one.stop for one in (*part.recorded, *part.waiting, *part.refused) if one.step != ARRIVED}
+    return [*(one for one in skipped_before(job, report) if report.step == COMPLETED and one.stop not in ended), report]
+
+
+def keep_late_report(state: MarketState, request: courier_pb.ReportProgressRequest, context: Context) -> bool:
+    """Log a report about a job or a stop that has left the courier. Return whether it waits for an operator.
+
+    It does not if the courier never held the job, or if it counts already. Without cash, it also does not if it gives
+    up a job that had not begun, or if the courier can still try the stop again.
+    """
+    progress, courier_id = request.progress, request.courier_id
+    job = ended_job(state, progress.job_id, context.past)
+    if (part := part_in(state, job, courier_id)) is None:
+        return False
+    at_us = context.now_us
+    if progress.HasField("occurred_time"):
+        at_us = min(micros(progress.occurred_time) + context.live.clock_offset_us(courier_id), at_us)
+    report = stop_report(state, job, courier_id, progress, at_us, "progress")
+    if job.job_id in state.couriers[courier_id].job_ids:
+        is_work = stop_of(job, report.stop).state == job_pb.STOP_STATE_REMOVED
+    else:
+        is_work = bool(part.recorded or part.waiting) or progress.step not in GIVING_UP
+    if not (is_work or progress.HasField("cash_minor_units")) or not adds_to(part.recorded, report, progress):
+        return False
+    if adds_to(part.waiting, report, progress):
+        refused, waiting = ([(one.stop, one.step) for one in some] for some in (part.refused, part.waiting))
+        if (report.stop, report.step) in refused or waiting.count((report.stop, report.step)) >= MOST_VERSIONS:
+            text = "an operator has refused this report, or has several versions of it: call the desk"
+            raise WrongState("ALREADY_REPORTED", text, job_id=job.job_id)
+        late = events_pb.WorkReportedLate(
+            job_id=job.job_id, courier_id=courier_id, reports=with_skipped(job, part, report), reason=progress.reason
+        )
+        context.add(work_reported_late=late)
+    return True

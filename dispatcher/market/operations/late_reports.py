@@ -1,0 +1,135 @@
+"""An operator accepts or refuses what a courier has reported after the job or its stop had left them."""
+
+from __future__ import annotations
+
+from dispatcher.core.errors import WrongState
+from dispatcher.core.ids import PSEUDONYM
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import take_cash
+from dispatcher.market.job_model.stops import LAST, close_stops, is_returning, route_of
+from dispatcher.market.jobs.progress import previous_step_us
+from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED, part_in
+from dispatcher.market.shared.interventions import record
+from dispatcher.market.shared.job_checks import ended_job
+from dispatcher.market.state.changes import forget_courier
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import RULES, Context, decides
+from dispatcher.money import ledger
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1.snapshot_pb2 import InterruptedJob
+
+
+@decides(pb.INTERVENTION_KIND_ACCEPT_REPORT, pb.INTERVENTION_KIND_REFUSE_REPORT)
+def decide_report(state: MarketState, request: InterveneRequest, context: Context) -> str:
+    """Accept or refuse all waiting reports of one courier about a job."""
+    job, part = _waiting(state, request, context)
+    if request.kind == pb.INTERVENTION_KIND_ACCEPT_REPORT:
+        accept(state, job, part, request, context)
+    else:
+        record(context, request.kind, request, job_ids=[job.job_id], courier_id=part.courier_id)
+    return job.job_id
+
+
+def prepare_acceptance(state: MarketState, request: InterveneRequest, context: Context) -> None:
+    """Draft the end of an open job whose delivery the operator accepts."""
+    end_if_delivered(state, *_waiting(state, request, context), request, context)
+
+
+def first_reporter(state: MarketState, job_id: str) -> str:
+    """Return the courier whose late report about a job has waited longest, or nothing."""
+    return next((courier_id for reported_id, courier_id in state.reported_late if reported_id == job_id), "")
+
+
+def _waiting(state: MarketState, request: InterveneRequest, context: Context) -> tuple[job_pb.Job, InterruptedJob]:
+    job = ended_job(state, context.item_id, context.past)
+    part = part_in(state, job, request.completion.courier_id or first_reporter(state, job.job_id))
+    if part is None or not part.waiting:
+        raise WrongState("NO_REPORT", f"no report about job {job.job_id!r} waits for a decision", job_id=job.job_id)
+    return job, part
+
+
+def end_if_delivered(
+    state: MarketState, job: job_pb.Job, part: InterruptedJob, request: InterveneRequest, context: Context
+) -> None:
+    """Cancel an open job that the waiting reports deliver, so that nobody does it again. Raise WrongState."""
+    if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(part.courier_id):
+        raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
+    reported = [(one.stop, one.step) for one in part.waiting]
+    if job.state not in lifecycle.TERMINAL and (job.stops[LAST].stop_id, COMPLETED) in reported:
+        RULES[pb.INTERVENTION_KIND_CANCEL_JOB](state, request, context)
+
+
+def accept(
+    state: MarketState, job: job_pb.Job, part: InterruptedJob, request: InterveneRequest, context: Context
+) -> None:
+    """Draft the cash, the pay and the fare of the waiting reports, and the job with them."""
+    recorded = {one.stop: one for one in part.recorded}
+    reports = {one.stop: one for one in part.waiting if one.step in (COMPLETED, FAILED)}
+    work = {key: one for key, one in reports.items() if key not in recorded or recorded[key].step != COMPLETED}
+    postings, done = _rest_of_money(state, job, part, work), copied(job)
+    if job.state in lifecycle.TERMINAL and job.stops[LAST].state != job_pb.STOP_STATE_SERVED:
+        _end_stops(done, part, work)
+    for key, report in reports.items():
+        booked = recorded[key].cash.minor_units if key in recorded else 0
+        if booked or report.cash.minor_units or report.cash.due_minor_units:
+            postings.MergeFrom(take_cash(done, report, booked))
+    ledger.add_to_totals(done.money, postings)
+    kind = pb.INTERVENTION_KIND_ACCEPT_REPORT
+    record(context, kind, request, postings, job_ids=[job.job_id], client_id=job.client_id, courier_id=part.courier_id)
+    # Keep the arrivals first, because the last report about a stop has its cash.
+    arrivals = [one for one in part.waiting if one.step == ARRIVED and one.stop not in recorded]
+    body = events_pb.LostJobCompleted(job=done, courier_id=part.courier_id, reports=[*arrivals, *reports.values()])
+    event = context.add(lost_job_completed=body)
+    event.lost_job_completed.job.sequence = event.sequence
+
+
+def _rest_of_money(
+    state: MarketState, job: job_pb.Job, part: InterruptedJob, work: dict[int, events_pb.StopReport]
+) -> types_pb.Postings:
+    """Return the pay up to the last reported stop and the fare up to the last served one, less what is posted or held.
+
+    An open job charges its client and pays its present courier when it ends.
+    """
+    route, has_ended = route_of(job), job.state in lifecycle.TERMINAL
+    whole = sum(stop.distance_metres for stop in route)
+    pay = fare = metres = 0
+    for stop in route:
+        metres += stop.distance_metres
+        share = 1.0 if stop is route[LAST] else metres / max(whole, 1)
+        if stop.stop_id in work and (job.state not in lifecycle.HELD or job.courier_id != part.courier_id):
+            pay = round(share * part.pay.total.minor_units)
+            if has_ended and work[stop.stop_id].step == COMPLETED:
+                fare = round(share * job.fare.total.minor_units)
+    held = (line for one in state.reviews.values() if one.job_id == job.job_id for line in one.held_charges)
+    fare -= job.money.fare_minor_units + sum(line.minor_units for line in held if line.kind != ledger.EXPENSE)
+    return ledger.late_work(
+        job, part.courier_id, pay, part.paid_minor_units, max(fare, 0), state.policy.tax_basis_points
+    )
+
+
+def _end_stops(job: job_pb.Job, part: InterruptedJob, work: dict[int, events_pb.StopReport]) -> None:
+    """Record the reported stops of a job that ended early, in place. The last one completes the job."""
+    for stop in route_of(job):
+        if (report := work.get(stop.stop_id)) and stop.state != job_pb.STOP_STATE_SERVED:
+            at_us = max(min(micros(report.time), micros(job.end_time)), previous_step_us(job), micros(part.assign_time))
+            stop.end_time.CopyFrom(timestamp(at_us))
+            stop.state = job_pb.STOP_STATE_SERVED if report.step == COMPLETED else job_pb.STOP_STATE_FAILED
+    close_stops(job)
+    if job.stops[LAST].state != job_pb.STOP_STATE_SERVED:
+        return
+    if job.courier_id != part.courier_id:
+        forget_courier(job)
+        job.courier_id, job.offer_id = part.courier_id, ""
+        job.assign_time.CopyFrom(part.assign_time)
+        job.pay.CopyFrom(part.pay)
+    job.state, job.ended_by = lifecycle.FAILED if is_returning(job) else lifecycle.COMPLETED, lifecycle.OPERATOR
+    job.end_report_time.CopyFrom(job.end_time)
+    job.end_time.CopyFrom(job.stops[LAST].end_time)
+    for name in ("end_reason", "fault", "fault_reason", "why"):
+        job.ClearField(name)
