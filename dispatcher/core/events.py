@@ -226,7 +226,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "cash_reported": EventKind(_JOB, "job_id", "report.courier_id", Use.NONE, jobs="job_id"),
-        "work_reported_late": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
+        "work_reported_late": EventKind(_JOB, "job_id", "courier_id", Use.STREAM, jobs="job_id"),
         "courier_admitted": EventKind(_PERSON, "admission.courier_id", UNNAMED, Use.NONE),
         "documents_expiring": EventKind(_PERSON, "courier_id", UNNAMED, Use.STREAM),
         "intake_paused": EventKind(_MARKET, "", UNNAMED, Use.NONE),

@@ -169,12 +169,17 @@ class AsyncCourierClient(AsyncPerson):
         """Report that the rider or the goods are aboard. ``code``: from the pickup, if the job needs one."""
         self._report(job, pb.PROGRESS_STEP_PICKED_UP, code=code)
 
-    async def complete(self, job: AnyJob, code: str = "", *, stop: int = 0) -> None:
+    async def complete(
+        self, job: AnyJob, code: str = "", *, stop: int = 0, cash: int | None = None, cash_reason: str = ""
+    ) -> None:
         """Report that the job is done, or one of its stops. ``stop``: its ``stop_id`` in ``Job.stops``.
 
-        ``code``: from the recipient, if the job or the stop needs one as a proof of delivery.
+        ``code``: from the recipient, if the job or the stop needs one as a proof of delivery. ``cash``: the minor units
+        that you took, by default the amount due. Another amount needs a ``cash_reason``.
         """
-        self._report(job, pb.PROGRESS_STEP_COMPLETED, code=code, stop=stop)
+        self._report(
+            job, pb.PROGRESS_STEP_COMPLETED, code=code, stop=stop, cash_minor_units=cash, cash_reason=cash_reason
+        )
 
     async def leave_out(self, job: AnyJob, stop: int, reason: str = "") -> None:
         """Report that you cannot serve a stop. The job goes on with the next one. ``stop``: as for ``complete``."""

@@ -70,8 +70,10 @@ def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
     due: list[job_pb.CashDue] = []
     if not takes_cash(job):
         return due
-    for _, stop in ranked(job):
-        if stop.state != job_pb.STOP_STATE_FAILED and (amount := due_at(job, stop)):
+    for rank, stop in ranked(job):
+        is_passed = rank != LAST and stop.state == job_pb.STOP_STATE_SERVED
+        amount = stop.collect_minor_units if is_passed else due_at(job, stop)
+        if amount and stop.state != job_pb.STOP_STATE_FAILED:
             cash = types_pb.Money(minor_units=amount, currency_code=job.fare.total.currency_code)
             due.append(job_pb.CashDue(purpose=stop.purpose, stop_id=stop.stop_id, amount=cash))
     return due

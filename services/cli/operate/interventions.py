@@ -74,11 +74,11 @@ class Batch:
     as_json: bool
     items: list[dict[str, Any]]
 
-    def minor_units(self, amount: str) -> int:
+    def minor_units(self, amount: str, option: str = "--amount") -> int:
         """Return an amount such as "12.50" in minor units of the market's currency."""
         with self.server.client() as client:
             currency = client.policy().policy.currency_code
-        return minor_units("--amount", amount, currency)
+        return minor_units(option, amount, currency)
 
     def intervene(
         self, kind: transparency_pb.InterventionKind, outcome: Outcome = lambda _result: "done", **details: Any

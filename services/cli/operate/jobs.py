@@ -250,6 +250,7 @@ Meeting = Annotated[
     ),
 ]
 NobodyThere = Annotated[bool, typer.Option("--nobody-there", help="With --step failed: nobody was at the door.")]
+DoneBy = Annotated[str, typer.Option(help="The id of the courier who did the work, if the job has left them.")]
 AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs later than promised.")]
 
 
@@ -356,18 +357,37 @@ def complete(
     nobody_there: NobodyThere = False,
     place: OtherPlace = "",
     label: Label = "",
+    cash: Annotated[str | None, typer.Option(help="The cash that the courier took. Default: the amount due.")] = None,
+    done_by: DoneBy = "",
 ) -> None:
     """Complete jobs or a stop for their couriers, or record another step. No code or proof is needed."""
     completion = operations_pb.Completion(
         step=finding.value_of(courier_pb.ProgressStep, "--step", step),
         stop=stop,
         nobody_there=nobody_there,
+        courier_id=done_by,
         place=place_of(place, "--place", label) if place else None,
     )
+    if cash is not None:
+        completion.cash_minor_units = batch.minor_units(cash, "--cash") if cash.strip("0.") else 0
     if at is not None:
         with batch.server.client() as caller:
             set_time(completion.occurred_time, finding.typed_us(at, caller.time_zone()))
     batch.intervene(transparency_pb.INTERVENTION_KIND_COMPLETE_JOB, completion=completion)
+
+
+@job_app.command()
+@for_jobs
+def accept_report(batch: Batch, done_by: DoneBy = "") -> None:
+    """Accept what a courier has reported after a job had left them: book the cash, the pay and the fare."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT, completion={"courier_id": done_by})
+
+
+@job_app.command()
+@for_jobs
+def refuse_report(batch: Batch, done_by: DoneBy = "") -> None:
+    """Refuse what a courier has reported after a job had left them."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_REFUSE_REPORT, completion={"courier_id": done_by})
 
 
 @job_app.command()

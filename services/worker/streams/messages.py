@@ -121,6 +121,11 @@ def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
     return body.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
 
 
+def _reported_late(body: events_pb.WorkReportedLate) -> CourierMessage:
+    text = f"Your report about job {body.job_id} waits for the desk, because the job had changed or left you."
+    return body.courier_id, Message(notice=courier_pb.Notice(text=text))
+
+
 def _standing_changed(body: events_pb.StandingChanged) -> CourierMessage:
     text = f"{sentences.standing(body.change)} To contest it, call ContestDecision."
     notice = courier_pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
@@ -182,6 +187,7 @@ _MESSAGES: dict[str, Callable[..., CourierMessage]] = complete(
         "change_answered": _change_answered,
         "job_released": _job_released,
         "job_failed": _job_failed,
+        "work_reported_late": _reported_late,
         "standing_changed": _standing_changed,
         "rating_revised": _rating_revised,
         "progress_flagged": _progress_flagged,

@@ -120,7 +120,7 @@ def test_an_outage_of_the_market_does_not_count_as_lost_contact() -> None:
     assert lost.ends_us == bench.now + HOUR * SECOND
 
 
-def test_the_refusal_of_a_late_report_says_how_to_contest_the_end_of_the_job() -> None:
+def test_a_late_report_waits_for_an_operator_and_a_repeated_step_says_how_to_contest_the_end() -> None:
     bench = Bench()
     aboard(bench)
     done_us = bench.now + 300 * SECOND
@@ -129,8 +129,10 @@ def test_the_refusal_of_a_late_report_says_how_to_contest_the_end_of_the_job() -
     end(bench)
     progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_COMPLETED)
     progress.occurred_time.CopyFrom(timestamp(done_us))
+    (late,) = bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+    assert [report.time for report in late.work_reported_late.reports] == [timestamp(done_us)]
     with pytest.raises(WrongState, match=r"your phone was silent.*ContestDecision") as refused:
-        bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+        bench.progress("PICKED_UP")
     assert refused.value.reason == "JOB_ENDED"
 
 

@@ -73,8 +73,8 @@ def test_the_courier_can_add_a_few_files_between_pickup_and_end() -> None:
         add(bench, sha256=f"{number:064x}")
     with pytest.raises(WrongState, match="at most"):
         add(bench, sha256="ff" * 32)
-    bench.progress("FAILED")
-    with pytest.raises(WrongState, match="is failed"):
+    bench.progress("COMPLETED")
+    with pytest.raises(WrongState, match="is completed"):
         add(bench)
 
 

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import NotYours
 from dispatcher.core.times import SECOND, micros, timestamp
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from dispatcher.market import queries
+from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
-from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide
 from tests.support.kit import THERE, Bench, intervention
 from tests.support.phones import PhoneBench
 
@@ -92,17 +92,16 @@ def test_a_late_report_brings_back_a_job_that_nobody_holds(meanwhile: Meanwhile,
         lambda bench: bench.do(Command(CancelJobRequest(client_id="ann", job_id="job", reason=""))),
     ],
 )
-def test_a_late_report_about_a_job_that_cannot_return_opens_one_review_that_can_pay(meanwhile: Meanwhile) -> None:
+def test_late_reports_about_a_job_that_cannot_return_wait_for_one_decision_that_pays(meanwhile: Meanwhile) -> None:
     bench = lost()
+    pay, past = bench.job().pay.total.minor_units, commands.PastJob(job=bench.job())
     meanwhile(bench)
-    before = {review.review_id for review in bench.reviews()}
     for step in ("PICKED_UP", "PICKED_UP", "COMPLETED"):
-        with pytest.raises(NotYours, match="A human reviews your report"):
-            bench.progress(step)
-    (review,) = (one for one in bench.reviews() if one.review_id not in before)
-    assert review.statement.count("accepted pay: $") == 2
-    decide(bench, review.review_id, outcome=OVERTURNED, compensation_minor_units=550)
-    assert bench.balances()[0] == 550
+        progress = {"job_id": "job", "step": f"PROGRESS_STEP_{step}"}
+        bench.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), past=past))
+    assert [len(late.waiting) for late in queries.late_reports(bench.market)] == [2]
+    bench.do(replace(intervention("accept_report", "job", operator_id="olga", reason="done"), past=past))
+    assert bench.balances()[0] == pay
     bench.check_replays()
 
 
@@ -116,8 +115,7 @@ def test_a_late_report_about_a_job_that_cannot_return_opens_one_review_that_can_
 )
 def test_a_courier_cannot_take_back_a_job_that_a_person_has_released(by: Command) -> None:
     bench = lost(by)
-    with pytest.raises(NotYours, match="not assigned"):
-        bench.progress("PICKED_UP")
+    assert [event.WhichOneof("body") for event in bench.progress("PICKED_UP")] == ["work_reported_late"]
     assert (bench.state(), bench.reviews()) == ("QUEUED", [])
 
 

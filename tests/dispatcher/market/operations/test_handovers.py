@@ -6,7 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, route_of
 from dispatcher.money.ledger_check import check_ledger
@@ -75,8 +75,7 @@ def test_the_next_courier_finishes_the_job_with_the_same_codes_and_fare(preset, 
         assert (bench.state(), bench.job().courier_id, bench.courier_state()) == ("PICKED_UP", name, "FREE")
         bench.wait(60)
         bench.progress("COMPLETED", courier_id=name, stop=plan[0])
-    with pytest.raises(NotYours):
-        bench.progress("COMPLETED", code=codes[-1])
+    assert [event.WhichOneof("body") for event in bench.progress("COMPLETED", code=codes[-1])] == ["work_reported_late"]
     for stop_id, given in zip(plan[1:], codes, strict=True):
         bench.progress("COMPLETED", courier_id=name, stop=stop_id, code=given)
     amounts = paid(bench)

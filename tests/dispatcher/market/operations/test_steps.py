@@ -164,8 +164,8 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
     lost.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(lost.now))))
     lost.wait(3 * 3600)
     lost.do(Command(commands.EndLostJobs(courier_id="bo")))
-    with pytest.raises(WrongState, match="complete the whole job"):
-        record(lost, number=1)
+    record(lost, number=1)
+    assert lost.state() == "FAILED"
     if is_past:
         past = commands.PastJob(job=lost.job(), by_client=None, by_courier=None)
         lost.wait(86_400)

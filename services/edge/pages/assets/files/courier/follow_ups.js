@@ -34,9 +34,9 @@ async function deliver(stop) {
   }
   const cash = due ?? (collectMinorUnits && { ...job.pay.total, minorUnits: collectMinorUnits });
   const attempt = { ...stop, cash, isLast: hasOnlyFollowUps(job) && missedStops(job).length === 1 };
-  askForProof(attempt, async (proof) => {
+  askForProof(attempt, async (proof, taken) => {
     await reportStep([attempt], ["TRY_AGAIN", FOLLOW_UPS.deliver]);
-    await finish(attempt, proof);
+    await finish(attempt, proof, taken);
   });
 }
 

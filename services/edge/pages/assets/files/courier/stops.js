@@ -17,7 +17,7 @@ import {
 } from "/assets/shared/elements.js";
 import { shortTime, timestamp } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
-import { moneyOf } from "/assets/shared/money.js";
+import { AMOUNT, currencyOf, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
 import { BETWEEN, cashAt, dropoffOf, HANDOVER, PICKUP, RETURN, stopName } from "/assets/shared/stops.js";
 
 const CODE = "PROOF_KIND_CODE";
@@ -115,9 +115,35 @@ const addProof = (stop, kind, content) =>
   );
 const ending = ({ isLast }) => (isLast ? "ends job" : "ends stop");
 
-export async function finish(stop, proof) {
+/** The fields of a report that the courier took the cash that the page shows, or none if it shows none. */
+const shownCash = (cash) => ({ cashMinorUnits: cash?.minorUnits ?? 0, shownCashMinorUnits: cash?.minorUnits ?? 0 });
+
+/** Create a button that opens the fields for an amount and its reason. `read()` returns them for a report, if open. */
+function otherCash({ job }, label, opened = () => {}) {
+  const currency = currencyOf(job.pay.total);
+  const amount = el("input", { ...AMOUNT, required: true, autocomplete: "off" });
+  const reason = el("input", { maxlength: 200, required: true, pattern: ".*\\S.*", autocomplete: "off" });
+  const open = () => {
+    element.replaceWith(
+      field(gettext("Cash taken in {currency}", { currency: currency.code }), amount),
+      field(gettext("Why this amount?"), reason),
+    );
+    amount.focus();
+    opened();
+  };
+  const element = button(label, open, { class: "large" });
+  const read = () =>
+    amount.isConnected ? { cashMinorUnits: minorUnitsOf(amount.value, currency), cashReason: reason.value } : {};
+  return { element, read };
+}
+
+export async function finish(stop, proof, cash) {
   if (proof && stop.proof !== CODE) await addProof(stop, stop.proof, proof);
-  await reportStep([stop], stop.end, ending(stop), stop.proof === CODE ? { code: proof } : {});
+  await reportStep([stop], stop.end, ending(stop), {
+    ...shownCash(stop.cash),
+    ...cash,
+    ...(stop.proof === CODE && { code: proof }),
+  });
 }
 
 /**
@@ -128,16 +154,19 @@ async function askToFinish(visit) {
   const plain = ticked.filter(({ proof, cash }) => !proof && !cash);
   const [stop] = ticked;
   if (!stop) throw new Error(gettext("Tick the jobs that you have picked up."));
-  if (plain.length) await reportStep(plain, stop.end, ending(stop));
-  else askForProof(stop, (proof) => finish(stop, proof));
+  if (plain.length) await reportStep(plain, stop.end, ending(stop), shownCash());
+  else askForProof(stop, (proof, cash) => finish(stop, proof, cash));
 }
 
-/** Ask for the proof and the cash of a stop. ``done(proof)``: reports its end. */
+/** Ask for the proof and the cash of a stop. ``done(proof, cash)``: reports its end. */
 export function askForProof(stop, done) {
   const proof = stop.proof ? PROOFS[stop.proof][1]() : null;
+  const cash = otherCash(stop, stop.cash ? gettext("Another amount") : gettext("I took cash"), () =>
+    confirm.replaceChildren(stop.end[1]),
+  );
   const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
-    await done(await proof?.read());
+    await done(await proof?.read(), cash.read());
     dialog.close();
   });
   const confirm = el(
@@ -147,7 +176,7 @@ export function askForProof(stop, done) {
   );
   const dialog = openDialog(
     `${jobName(stop)} · ${stop.name.title}`,
-    el("form", { onsubmit }, cashNotice(stop), proof?.element, problem, confirm),
+    el("form", { onsubmit }, cashNotice(stop), proof?.element, cash.element, problem, confirm),
     "narrow",
   );
 }
@@ -206,12 +235,17 @@ function askForFailure(stop) {
   const failures = failuresAt(stop).filter(Boolean);
   const reason = el("input", { maxlength: 200, autocomplete: "off" });
   const photo = stop.isPickup || stop.isRide ? null : photoField(false);
+  const cash = otherCash(stop, gettext("I took cash"));
+  const served = () => {
+    dialog.close();
+    askForProof(stop, (proof, taken) => finish(stop, proof, taken));
+  };
   const problem = errorLine();
   const onsubmit = attempting(problem, async ({ target }) => {
     const [label, , step, effect, more] = failures[new FormData(target).get("failure")];
     const content = await photo?.read();
     if (content) await addProof(stop, PHOTO, content);
-    await reportStep([stop], [step, label], effect, { reason: reason.value, ...more });
+    await reportStep([stop], [step, label], effect, { reason: reason.value, ...cash.read(), ...more });
     dialog.close();
   });
   const options = failures.map(([label, consequence], value) =>
@@ -228,8 +262,10 @@ function askForFailure(stop) {
     ...options,
     field(gettext("What happened? (optional)"), reason),
     photo?.element,
+    cash.element,
     problem,
     el("button", { class: "primary large" }, gettext("Report")),
+    !stop.cash && stop.hasArrived && button(gettext("The stop is done, but with cash"), served),
   );
   const dialog = openDialog(gettext("A problem with job #{number}", { number: stop.job.number }), form, "narrow");
 }

@@ -259,11 +259,17 @@ export function completion({ jobs: [job] }) {
     next && [`COMPLETED:${next.stopId}`, stopName(next).line],
   ];
   const done = choice({}, steps.filter(Boolean));
+  const cash = el("input", AMOUNT);
   const time = el("input", { type: "datetime-local" });
   return {
     controls: [
       field(gettext("What is done?"), done),
       field(gettext("When?"), time, gettext("Empty: now, without pay or fare for waiting.")),
+      field(
+        gettext("Cash taken in {currency}", { currency: market.currency.code }),
+        cash,
+        gettext("Empty: the amount due."),
+      ),
     ],
     values: () => {
       const [step, stopId] = done.value.split(":");
@@ -271,6 +277,7 @@ export function completion({ jobs: [job] }) {
         completion: {
           step: `PROGRESS_STEP_${step}`,
           stop: Number(stopId),
+          ...(cash.value && { cashMinorUnits: minorUnitsOf(cash.value) }),
           ...(time.value && { occurredTime: isoTime(time.value) }),
         },
       };

@@ -137,7 +137,10 @@ const JOB_ACTIONS = {
     fields: completion,
     reasons: [gettext("The courier’s phone is dead"), gettext("The recipient has confirmed it")],
     possible: (about) =>
-      oneIn([...TAKEN, "PICKED_UP"])(about) || (oneIn(["FAILED"])(about) && about.jobs[0].endedBy === "ACTOR_RULE"),
+      oneIn([...TAKEN, "PICKED_UP"])(about) ||
+      (oneIn(["FAILED", "CANCELLED"])(about) &&
+        about.jobs[0].assignTime &&
+        about.jobs[0].outcome !== "JOB_OUTCOME_RETURNED"),
   },
   CANCEL_JOB: { name: gettext("Cancel the job"), possible: oneIn(OPEN), fields: fault, reasons: CANCELLING },
   CANCEL_JOBS: {

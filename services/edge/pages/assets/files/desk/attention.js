@@ -10,6 +10,8 @@ const KINDS = {
   quarantined: [gettext("set aside after an error"), "", "bad"],
   alert: [gettext("firing alert"), "", "bad"],
   lost_contact: [gettext("no contact"), "job", "bad"],
+  late_report: [gettext("late report"), "job", "bad"],
+  cash_difference: [gettext("cash differs"), "job", "warn"],
   stuck_job: [gettext("stuck"), "job", "bad"],
   late_job: [gettext("late"), "job", "bad"],
   long_wait: [gettext("long wait"), "job", "warn"],

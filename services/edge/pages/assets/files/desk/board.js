@@ -60,8 +60,11 @@ const notify = () => {
   for (const changed of listeners) changed();
 };
 
+/** What identifies an item that needs attention. The sentence of a late report grows with each further report. */
+export const needVersion = ({ id, kind, sentence }) => (kind === "late_report" ? id + sentence : id);
+
 export function setNeeds(needs) {
-  const key = (items) => items.map(({ id }) => id).join();
+  const key = (items) => items.map(needVersion).join();
   const isSame = key(needs) === key(board.needs);
   board.needs = needs;
   if (!isSame) notify();

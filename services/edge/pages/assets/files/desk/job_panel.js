@@ -1,11 +1,12 @@
 // The panel about a job: its stops, its courier and why, the best candidates, its money and its history.
+import { openAction } from "/assets/desk/action_dialog.js";
 import { actionButtons, giveJob, hasCandidates } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
 import { describeNeed } from "/assets/desk/attention.js";
 import { board, clientOf, learnNames, loadNames, nameOf, numberOf } from "/assets/desk/board.js";
 import { jobItem, jobRow } from "/assets/desk/job_list.js";
-import { historyPart, part, phoneLink } from "/assets/desk/panel.js";
-import { ask } from "/assets/shared/calls.js";
+import { historyPart, part, phoneLink, showChanges } from "/assets/desk/panel.js";
+import { ask, requestId } from "/assets/shared/calls.js";
 import { explained } from "/assets/shared/decision.js";
 import { $, attempting, badge, button, copyField, el, factList, openDialog, table } from "/assets/shared/elements.js";
 import {
@@ -24,7 +25,8 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
-import { cashAt, etaOf, labelHandovers, stopFailure, stopName } from "/assets/shared/stops.js";
+import { viewerId } from "/assets/shared/session.js";
+import { cashAt, etaOf, isOpen, labelHandovers, stopFailure, stopName } from "/assets/shared/stops.js";
 
 const SUGGESTED = 3;
 const ESTIMATES = {
@@ -57,8 +59,14 @@ function termsOf({ place, after, before, serviceTime }) {
   return terms;
 }
 
+function cashLine(cash, currency) {
+  const [taken, due] = [cash.minorUnits, cash.dueMinorUnits].map((amount) => money(amount, currency));
+  if (taken === due) return line("quiet", gettext("took {taken} in cash", { taken }));
+  return line("notice warn", gettext("took {taken} instead of {due}", { taken, due }), cash.reason);
+}
+
 function stopItem(job, stop) {
-  const { state, details = {}, code, reason, collectMinorUnits } = stop;
+  const { state, details = {}, code, reason, collectMinorUnits, cashTaken } = stop;
   const { title, contact, address } = stopName(stop);
   const failure = stopFailure(stop);
   const cash = !failure && cashAt(job, stop);
@@ -66,8 +74,8 @@ function stopItem(job, stop) {
   const remarks = [
     reason,
     code && gettext("code {code}", { code }),
-    cash && gettext("collect {amount}", { amount: moneyOf(cash) }),
-    uncollected && gettext("{amount} not collected", { amount: uncollected }),
+    cash && (!cashTaken || isOpen(stop)) && gettext("collect {amount}", { amount: moneyOf(cash) }),
+    uncollected && !cashTaken && gettext("{amount} not collected", { amount: uncollected }),
   ];
   return el(
     "li",
@@ -80,6 +88,7 @@ function stopItem(job, stop) {
     ),
     el(state === "STOP_STATE_REMOVED" ? "s" : "strong", {}, address),
     line("quiet", ...termsOf(stop), ...remarks),
+    cashTaken && cashLine(cashTaken, currencyOf(job.fare.total)),
     line("", contact, phoneLink(details.phone)),
     line("note", details.instructions),
   );
@@ -266,11 +275,42 @@ async function showTrackingLink({ jobId }) {
 
 /** Create a notice if a job or courier needs attention. */
 export function needNotice(id) {
-  const need = board.needs.find(({ subject }) => subject === id);
+  const need = board.needs.find(({ subject, kind }) => subject === id && kind !== "late_report");
   if (!need) return null;
   const { name, tone } = describeNeed(need);
   const since = gettext("since {time}", { time: moment(need.since, false) });
   return el("p", { class: `notice ${tone}`, id: "subject-need" }, el("strong", {}, capital(name)), " ", since);
+}
+
+/** Show what a courier has reported after the job had left them, with the buttons that decide about it. */
+function lateReport(job, { sentence, courier }) {
+  const subject = { jobIds: [job.jobId], completion: { courierId: courier } };
+  const request = {
+    ...subject,
+    requestId: requestId(),
+    operatorId: viewerId(),
+    kind: "INTERVENTION_KIND_ACCEPT_REPORT",
+    reason: gettext("The work was done as reported"),
+  };
+  const accept = attempting($("subject-error"), async () => {
+    const [{ error }] = (await ask("OperationsService/Intervene", request)).results;
+    if (error) throw new Error(capital(error));
+    await showChanges();
+  });
+  const name = gettext("Refuse the report");
+  const refuse = () => openAction({ kind: "REFUSE_REPORT", name, subject }, { title: numberOf(job), jobs: [job] });
+  return el(
+    "div",
+    { class: "notice warn stack" },
+    el("p", { lang: "en" }, sentence),
+    !job.endTime && el("p", {}, gettext("If you accept a delivery, the job ends, also for its present courier.")),
+    el(
+      "div",
+      { class: "buttons" },
+      button(gettext("Accept the report"), accept, { class: "small primary" }),
+      button(name, refuse, { class: "small" }),
+    ),
+  );
 }
 
 export async function jobPanel(jobId) {
@@ -301,6 +341,9 @@ export async function jobPanel(jobId) {
     parts: [
       line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.reference),
       needNotice(jobId),
+      ...board.needs
+        .filter(({ subject, kind }) => subject === jobId && kind === "late_report")
+        .map((need) => lateReport(job, need)),
       el("ol", { class: "steps", id: "stops" }, ...job.stops.map((stop) => stopItem(job, stop))),
       factsOf(job),
       (job.courierId || !job.endTime) && courierPart(job, candidates),

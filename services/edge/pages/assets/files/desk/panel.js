@@ -1,6 +1,6 @@
 // The panel beside the map about what is chosen. It follows the market, and loads again after each action.
 import { choose, onChoice } from "/assets/desk/address.js";
-import { board, onBoard, refreshBoard } from "/assets/desk/board.js";
+import { board, needVersion, onBoard, refreshBoard } from "/assets/desk/board.js";
 import { showChosenCourier } from "/assets/desk/courier_list.js";
 import { jobPanel, jobsPanel } from "/assets/desk/job_panel.js";
 import { map } from "/assets/desk/map.js";
@@ -78,7 +78,7 @@ function versionOf({ kind, id }) {
     jobIds
       .map((jobId) => board.jobs.get(jobId))
       .map((job) => [job?.sequence, shortTime(job?.courier?.expectedDropoffTime)]),
-    board.needs.find(({ subject }) => subject === id)?.kind,
+    board.needs.filter(({ subject }) => subject === id).map(needVersion),
   ]);
 }
 

@@ -29,8 +29,7 @@ export const AMOUNT = {
 };
 
 /** The market's minor units of an amount such as 12.40 or 12,40, as text. An empty text is 0. */
-export function minorUnitsOf(text) {
-  const { digits } = market.currency;
+export function minorUnitsOf(text, { digits } = market.currency) {
   const [whole, part = ""] = text.trim().split(/[.,]/);
   return String(BigInt((whole || "0") + part.padEnd(digits, "0").slice(0, digits)));
 }
