@@ -164,7 +164,7 @@ def with_cash(
 ) -> job_pb.Job:
     """Draft the cash of the stops that a report ends, before its step can raise the fare. Return the job with it."""
     progress = report.progress
-    if not (takes_cash(job) or progress.cash_minor_units):
+    if not (progress.cash_minor_units or (report.visit.rank != FIRST and takes_cash(job))):
         return job
     taken = stop_report(state, job, job.courier_id, progress, at_us, field)
     check_cash_reason(taken.cash, progress)

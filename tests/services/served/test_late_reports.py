@@ -1,52 +1,188 @@
-"""A late report and its photo reach the desk, also after the job has left the market's memory."""
+"""Work finished without a connection counts from its real time: on the log, the job, pay and the statement."""
 
 from __future__ import annotations
 
+import grpc
 import pytest
 
 from dispatcher import policy
+from dispatcher.core.times import SECOND, micros, span, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import transparency_service_pb2 as pb
-from gig.v1.pay_service_pb2 import GetStatementRequest
-from services.client import AsyncOperatorClient
-from tests.support.hand_market import hand_market
-from tests.support.kit import HERE
-from tests.support.signing import WALLET
-from tests.support.stream import CourierClient, place_request
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from services.worker.positions.device_clocks import LOGGED_EVERY_MS
+from services.worker.positions.intake import EVERY_MS
+from tests.support.hand_market import HandMarket, hand_market
+from tests.support.logs import violations
+from tests.support.stream import CourierClient, go_online, place_request
 
-PHOTO = b"\xff\xd8\xff\xe0 a door"
+HERE = (40.75, -73.98)
+THERE = (HERE[0] + 0.01, HERE[1] + 0.01)
+FAR = (41.05, -73.98)
+OFFLINE_S, RIDE_S = 1_500.0, 600.0
 
 
-@pytest.mark.parametrize("days", [0, 3])
-@pytest.mark.parametrize("kind", [pb.INTERVENTION_KIND_CANCEL_JOB, pb.INTERVENTION_KIND_UNASSIGN_JOB])
-async def test_a_late_delivery_waits_for_the_desk_and_then_counts(pool, postgres, tmp_path, kind, days) -> None:
-    async with (
-        hand_market(pool, postgres, tmp_path, policy.load("plain")) as market,
-        AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as olu,
-    ):
-        bo = CourierClient(market.couriers, "bo")
-        await bo.online(HERE)
-        job_id = (await market.jobs.PlaceJob(place_request("shop", HERE, collect_minor_units=3500))).job.job_id
-        await market.round()
-        await bo.accept((await bo.offer()).offer_id)
-        bo.cut()
-        await olu.intervene(kind, "no contact", job_ids=[job_id])
-        for day in range(days):
-            await market.pass_(86_400)
-            await market.jobs.PlaceJob(place_request(f"other-{day}", HERE))
-        photo = {"job_id": job_id, "kind": job_pb2.PROOF_KIND_PHOTO, "content": PHOTO}
-        await market.couriers.AddProof(courier_pb.AddProofRequest(request_id="photo", courier_id="bo", **photo))
-        progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_COMPLETED)
-        for request_id in ("first", "first", "second"):
-            report = courier_pb.ReportProgressRequest(request_id=request_id, courier_id="bo", progress=progress)
-            assert (await market.couriers.ReportProgress(report)).waits_for_desk
-        (item,) = await market.attention(oversight_pb.ATTENTION_KIND_LATE_REPORT)
-        assert "Cash taken: $35.00" in item.sentence
-        await olu.intervene(pb.INTERVENTION_KIND_ACCEPT_REPORT, "the shop confirms it", job_ids=[job_id])
-        job, statement = await olu.job(job_id), await olu.call(GetStatementRequest(worker_id="bo"))
-        assert (job.state, job.courier_id, len(job.proofs)) == (job_pb2.JOB_STATE_COMPLETED, "bo", 1)
-        assert [one.minor_units for one in statement.transfers] == [-3500]
-        assert statement.total.minor_units == job.pay.total.minor_units
-        assert not await market.attention(oversight_pb.ATTENTION_KIND_LATE_REPORT)
+@pytest.fixture
+async def market(pool, postgres, tmp_path):
+    async with hand_market(pool, postgres, tmp_path, policy.load("nyc-tlc")) as served:
+        yield served
+
+
+async def ride_without_connection(market: HandMarket, courier_id: str, path: list[tuple[float, tuple[float, float]]]):
+    """Pick up, lose the connection for 25 min, then send the buffered positions and the end, 10 min after the pickup.
+
+    Return the courier, the job's id, and the times of pickup and end.
+    """
+    bo = CourierClient(market.couriers, courier_id)
+    await bo.online(HERE)
+    job_id = (await market.jobs.PlaceJob(place_request(f"client-of-{courier_id}", HERE))).job.job_id
+    await market.round()
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job_id, "PICKED_UP")
+    picked_up_us = market.clock.now()
+    await bo.call.done_writing()
+    while await bo.call.read() is not grpc.aio.EOF:
+        pass
+    await market.pass_(OFFLINE_S)
+
+    await bo.hello()
+    batch = courier_pb.LocationBatch(
+        latitudes=[place[0] for _, place in path],
+        longitudes=[place[1] for _, place in path],
+        start_time=timestamp(picked_up_us),
+        offsets_ms=[round(seconds * 1000) for seconds, _ in path],
+        client_time=timestamp(market.clock.now()),
+    )
+    await bo.send(locations=batch)
+    ended_us = picked_up_us + round(RIDE_S * SECOND)
+    step = courier_pb.Progress(
+        job_id=job_id, step=courier_pb.PROGRESS_STEP_COMPLETED, occurred_time=timestamp(ended_us)
+    )
+    await bo.done(progress=step)
+    return bo, job_id, picked_up_us, ended_us
+
+
+async def completion(market: HandMarket, job_id: str) -> events_pb.Event:
+    log = await market.log()
+    assert violations(log) == []
+    return next(event for event in log if event.job_completed.job_id == job_id)
+
+
+async def test_a_ride_that_ended_offline_is_paid_until_its_reported_end(market) -> None:
+    way = [(0.0, HERE), (300.0, ((HERE[0] + THERE[0]) / 2, (HERE[1] + THERE[1]) / 2)), (580.0, THERE), (1_400.0, THERE)]
+    bo, job_id, picked_up_us, ended_us = await ride_without_connection(market, "bo", way)
+    reported_us = market.clock.now()
+    event = await completion(market, job_id)
+    occurred = event.job_completed.occurred
+    assert micros(event.time) == reported_us
+    assert micros(occurred.time) == micros(occurred.reported_time) == ended_us
+    assert occurred.bound == events_pb.OCCURRED_BOUND_UNSPECIFIED
+
+    job = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
+    assert (micros(job.end_time), micros(job.end_report_time)) == (ended_us, reported_us)
+    (top_up,) = (line for line in job.pay.lines if "trip guarantee" in line.rule)
+    assert f"{RIDE_S / 60:.0f} min" in top_up.rule, "the floor by the minute counts the ride, not the silence"
+    shift = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier.shift
+    assert shift.with_job.ToMicroseconds() == ended_us - picked_up_us
+    assert not shift.waiting.ToMicroseconds(), "the silent courier's shift ended with the ride"
+    statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+    assert statement.with_job.ToMicroseconds() == ended_us - picked_up_us
+    assert {micros(line.time) for line in statement.lines if line.job_id == job_id} == {ended_us}
+    (task,) = statement.tasks
+    assert micros(task.end_time) == ended_us
+    bo.cut()
+
+
+@pytest.mark.parametrize(("start", "is_paid"), [(HERE, True), (THERE, False)])
+async def test_a_failure_at_the_door_is_paid_at_once_only_if_the_phone_has_moved_there(market, start, is_paid) -> None:
+    bo = CourierClient(market.couriers, "bo")
+    await bo.online(start)
+    job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+    await market.round()
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job_id, "PICKED_UP")
+    for latitude, longitude in (start, THERE):
+        await market.pass_(RIDE_S / 2)
+        batch = courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude], offsets_ms=[0])
+        batch.start_time.CopyFrom(timestamp(market.clock.now()))
+        await bo.send(locations=batch)
+    await bo.report(job_id, "FAILED")
+    job = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
+    assert job.money.pay_minor_units == (job.pay.total.minor_units if is_paid else 0)
+    assert violations(await market.log()) == []
+    bo.cut()
+
+
+async def test_a_reported_end_that_the_positions_rule_out_is_corrected(market) -> None:
+    """The device says 10 min after the pickup; its own positions show it 30 km away then, and back 20 min later."""
+    # More than two minutes apart, so that the trail keeps both distant positions: a single one counts as an error.
+    way = [(120.0, HERE), (600.0, FAR), (600.0 + EVERY_MS / 1000 + 1.0, FAR), (1_480.0, THERE)]
+    cy, job_id, picked_up_us, ended_us = await ride_without_connection(market, "cy", way)
+    occurred = (await completion(market, job_id)).job_completed.occurred
+    assert occurred.bound == events_pb.OCCURRED_BOUND_POSITIONS
+    assert micros(occurred.reported_time) == ended_us
+    assert picked_up_us + 1_300 * SECOND < micros(occurred.time) <= picked_up_us + 1_500 * SECOND
+    cy.cut()
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("first_s", [0, 600, -600])
+@pytest.mark.parametrize("second_s", [0, 600, -600])
+@pytest.mark.parametrize("is_same_session", [True, False])
+async def test_a_late_step_is_corrected_by_the_clock_of_the_phone_that_reports_it(
+    market, first_s, second_s, is_same_session
+) -> None:
+    """Dee's clock is ``first_s`` behind, and after a restart of the phone, or on another phone, ``second_s``.
+
+    A right clock of another phone needs no reading.
+    """
+    dee = CourierClient(market.couriers, "dee")
+    await dee.hello(client_time=timestamp(market.clock.now() - first_s * SECOND))
+    await dee.done(go_online=go_online(HERE))
+    job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+    await market.round()
+    await dee.accept((await dee.offer()).offer_id)
+    await market.pass_(LOGGED_EVERY_MS / 1000)
+    dee.cut()
+
+    if not is_same_session:
+        dee = CourierClient(market.couriers, "dee")
+    shown = timestamp(market.clock.now() - second_s * SECOND)
+    reading = {"client_time": shown} if is_same_session or second_s else {}
+    offsets = [(await dee.hello(**reading)).courier.clock_offset]
+    arrived_us = market.clock.now() - 40 * SECOND
+    arrival = courier_pb.Progress(
+        job_id=job_id,
+        step=courier_pb.PROGRESS_STEP_ARRIVED,
+        occurred_time=timestamp(arrived_us - second_s * SECOND),
+    )
+    await dee.done(progress=arrival)
+    assert (
+        micros((await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.stops[0].arrive_time) == arrived_us
+    )
+    offsets.append(
+        (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="dee"))).courier.clock_offset
+    )
+    assert [span(offset) for offset in offsets] == [second_s * SECOND] * 2
+    dee.cut()
+
+
+async def test_unary_calls_accept_late_reports_and_refuse_impossible_times(market) -> None:
+    dee = CourierClient(market.couriers, "dee")
+    await dee.online(HERE)
+    job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+    await market.round()
+    await dee.accept((await dee.offer()).offer_id)
+    await market.pass_(100)
+    at_us = market.clock.now() - 40 * SECOND
+    progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_ARRIVED, occurred_time=timestamp(at_us))
+    call = courier_pb.ReportProgressRequest(request_id="arrive", courier_id="dee", progress=progress)
+    job = (await market.couriers.ReportProgress(call)).job
+    assert micros(job.stops[0].arrive_time) == at_us
+    assert (await market.couriers.ReportProgress(call)).job == job, "a repetition changes nothing"
+    call.request_id = "bad"
+    call.progress.occurred_time.seconds = 2**40
+    with pytest.raises(grpc.aio.AioRpcError, match=r"progress\.occurred_time"):
+        await market.couriers.ReportProgress(call)
+    dee.cut()

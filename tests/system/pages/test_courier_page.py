@@ -11,10 +11,11 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from urllib.parse import urljoin
 
 import pytest
 from PIL import Image
-from playwright.async_api import Browser, Request, Route, expect
+from playwright.async_api import Browser, Page, Request, Route, expect
 
 from gig.v1 import job_pb2
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -270,7 +271,7 @@ async def test_a_wrong_code_holds_the_later_reports_until_it_is_corrected(shift:
     assert signature.convert("L").getextrema() == (0, 255)
 
 
-async def test_a_courier_learns_of_a_job_that_was_taken_away_and_of_the_refused_report(shift: Shift) -> None:
+async def test_a_courier_learns_of_a_job_that_was_taken_away_and_that_the_report_waits(shift: Shift) -> None:
     phone, job = shift.phone, await shift.accepted()
     await phone.lose_network()
     await phone.arrive()
@@ -280,13 +281,43 @@ async def test_a_courier_learns_of_a_job_that_was_taken_away_and_of_the_refused_
     await expect(phone.alerts).to_contain_text(f"An operator cancelled job #{job.number}.")
     await phone.page.reload()
     await expect(phone.alerts).to_contain_text("the shop is closed")
-    await expect(phone.alerts).to_contain_text(f"The server refused your report “Job #{job.number}: Arrived”")
+    await expect(phone.alerts).to_contain_text(f"Your report about job #{job.number} waits for the desk")
     await expect(phone.stop).to_be_hidden()
 
     other = await shift.order()
     await phone.accept()
     await shift.shop.cancel(other)
     await expect(phone.alerts).to_contain_text(f"Job #{other.number} was cancelled.")
+
+
+async def test_the_desk_accepts_a_late_delivery_with_another_amount_by_one_click(
+    shift: Shift, phones_server: ServerProcess, page: Page
+) -> None:
+    phone, job = shift.phone, await shift.accepted(collect_minor_units=3500)
+    await phone.do_next_stop()
+    await phone.all_sent()
+    await phone.lose_network()
+    await shift.operator.intervene(transparency_pb.INTERVENTION_KIND_CANCEL_JOB, "no contact", job_ids=[job.job_id])
+    await phone.arrive()
+    await phone.button("Delivered").tap()
+    dialog = phone.page.get_by_role("dialog")
+    await dialog.get_by_role("button", name="Another amount").tap()
+    await dialog.get_by_label("Cash taken").fill("30,50")
+    await dialog.get_by_label("Why this amount?").fill("one cake was missing")
+    await check_accessible(phone.page)
+    await phone.tap(dialog.get_by_role("button", name="Delivered"))
+    await phone.regain_network()
+    await expect(phone.alerts).to_contain_text("waits for the desk")
+
+    await page.goto(urljoin(phone.page.url, f"/#token={phones_server.wallet.token('operator', 'olu')}"))
+    await page.locator(f"#groups [data-group=attention] a[href*='{job.job_id}']").first.click()
+    accept = page.get_by_role("button", name="Accept the report")
+    await expect(accept).to_be_visible()
+    await check_accessible(page)
+    await accept.click()
+    await expect(page.locator("#stops")).to_contain_text("took $30.50 instead of $35.00 · one cake was missing")
+    await expect(accept).to_be_hidden()
+    assert (await shift.result(job)).state == job_pb2.JOB_STATE_COMPLETED
 
 
 async def test_a_courier_answers_a_change_and_a_reservation(shift: Shift) -> None:
