@@ -229,7 +229,8 @@ class BusyMarket:
 
         def act() -> None:
             progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{name}")
-            if self._execute(Command(ReportProgressRequest(courier_id=courier_id, progress=progress))):
+            is_held = job_id in queries.courier(self._market, courier_id).job_ids
+            if is_held and self._execute(Command(ReportProgressRequest(courier_id=courier_id, progress=progress))):
                 if rest:
                     self._step(job_id, courier_id, rest, number, dropoff)
                 elif name == "COMPLETED":
