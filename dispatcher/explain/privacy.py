@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from google.protobuf.field_mask_pb2 import FieldMask
 from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
-from dispatcher.market.job_model.lifecycle import HELD, OFFERED
+from dispatcher.market.job_model.lifecycle import HELD, OFFERED, QUEUED
 from dispatcher.market.job_model.stops import FIRST, LAST, is_returning
 from dispatcher.market.shared.reservations import RESERVED
 from gig.v1 import job_pb2 as job_pb
@@ -22,7 +24,7 @@ BLOCK_DIGITS = 3
 # What a vendor sees of a job, of its return and of its pickup. The client, all other stops and all prices are missing.
 FOR_VENDORS = FieldMask(
     paths=[
-        *("job_id", "number", "state", "outcome", "sequence", "courier_id", "kind", "vendor_id", "items"),
+        *("job_id", "number", "state", "outcome", "courier_id", "kind", "vendor_id", "items"),
         *("place_time", "queue_time", "assign_time", "announced_pickup_time", "end_time", "ended_by"),
         *("estimated_ready_time", "ready_time", "ready_report_time"),
     ]
@@ -132,17 +134,26 @@ def redact_change_for_client(change: job_pb.JobChange) -> None:
 
 
 def _hide_details_of_offer(job: job_pb.Job) -> None:
-    """Hide who has an offer or a reservation and can still decline, and round the ETA of the pickup."""
+    """Hide all offers that nobody has accepted, and who has a reservation. Round the ETA of the pickup.
+
+    An offer shows that a courier is near enough, and the gap between two sequences shows that there was an offer.
+    """
     if job.HasField("reservation"):
         shown = job_pb.Reservation(state=job.reservation.state)
         if job.reservation.state in RESERVED:
             job.reservation.CopyFrom(shown)
         else:
             job.ClearField("reservation")
+    job.sequence = job.offers_made = 0
     if job.state == OFFERED:
-        _clear(job, "courier_id", "offer_id")
+        job.state, job.courier_id, job.offer_id = QUEUED, "", ""
     if job.HasField("announced_pickup_time"):
         job.announced_pickup_time.CopyFrom(to_the_minute(job.announced_pickup_time))
+
+
+def states_shown_as(states: Collection[job_pb.JobState]) -> list[job_pb.JobState]:
+    """Return the states that a filter of a client or vendor selects. QUEUED and OFFERED are one state for them."""
+    return [*states, QUEUED, OFFERED] if QUEUED in states or OFFERED in states else list(states)
 
 
 def to_the_minute(time: Timestamp) -> Timestamp:

@@ -18,7 +18,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from services.addresses.index import AddressIndex
 from services.addresses.ranking import Source
 from services.calls.call import Call
+from services.calls.caller import CLIENT
 from services.calls.contract import METHODS, SERVICES, path_of, python_name
+from services.calls.methods import METHOD_TABLE
 from services.calls.tracing import traced
 from services.calls.worker import SESSION, TRACK, Outbox
 from services.routing.router import Routers
@@ -53,6 +55,7 @@ from services.worker.privacy.retention import Retention
 from services.worker.recovery.snapshots import Snapshots
 from services.worker.streams.connection import Connection
 from services.worker.views.attention_sources import AttentionLimits
+from services.worker.views.page_tokens import decrypt_token, encrypt_token
 from services.worker.views.past import PastPictures
 
 # --- Calls
@@ -77,6 +80,13 @@ _WITH_FUNCTION: Mapping[str, type[Any]] = {
     if hasattr(service, python_name(method))
 }
 _ORDINARY = {path for path, method in METHODS.items() if path not in _WITH_FUNCTION and is_ordinary(method)}
+# The lists that clients can read page by page.
+_LISTS = {
+    path
+    for path, method in METHOD_TABLE.items()
+    if CLIENT in method.access.roles and method.serving.bulkhead == "reads"
+    if "page_token" in method.descriptor.input_type.fields_by_name
+}
 # Connection serves the method Connect, a courier's stream.
 complete({*_WITH_FUNCTION, *_ORDINARY}, METHODS, "rules and functions of methods", without={"CourierService/Connect"})
 
@@ -126,17 +136,30 @@ class MarketWorker:
             return (await self._edge_methods[call.method](call)).SerializeToString()
         self._served.sign_outs.check(call.caller)
         await self._addresses.locate(call)
-        return await self._finished(call, await self._methods[call.method](call))
+        method = self._page if call.method in _LISTS else self._methods[call.method]
+        return await self._finished(call, await method(call))
+
+    async def _page(self, call: Call[Any]) -> Any:
+        """Return a page of a list. Its tokens are encrypted, because clients must not learn the sequences in them."""
+        key = await self._served.read(lambda market: market.derived_key("page token", call.method))
+        call.request.page_token = decrypt_token(call.request.page_token, key)
+        response = await self._methods[call.method](call)
+        response.next_page_token = encrypt_token(response.next_page_token, key)
+        return response
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Carry out a call with a stream of responses."""
+        shown = None
         async with aclosing(self._methods[call.method](call)) as responses:
             while True:
                 async with self._served.sign_outs.interrupting(call.caller):
                     response = await anext(responses, None)
                 if response is None:
                     return
-                yield await self._finished(call, response)
+                before, shown = shown, await self._finished(call, response)
+                # A repeated job would show that something has happened which the caller must not see.
+                if shown != before or call.method != "JobService/WatchJob":
+                    yield shown
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""

@@ -53,8 +53,10 @@ MAX_MESSAGE = 4 * 1024 * 1024
 class HandMarket:
     """A server from start to stop. Calls go over the channel; time, rounds and ticks come from the test."""
 
-    def __init__(self, host: MarketHost, clock: HandClock, channel: grpc.aio.Channel, port: int) -> None:
-        self.host, self.clock, self.port = host, clock, port
+    def __init__(
+        self, host: MarketHost, clock: HandClock, channel: grpc.aio.Channel, port: int, worker: MarketWorker
+    ) -> None:
+        self.host, self.clock, self.port, self.worker = host, clock, port, worker
         self.jobs = job_rpc.JobServiceStub(channel)
         self.couriers = courier_rpc.CourierServiceStub(channel)
         self.operations = operations_rpc.OperationsServiceStub(channel)
@@ -125,7 +127,7 @@ async def hand_market(
     acknowledging = asyncio.create_task(_acknowledge_positions(host))
     try:
         async with signed_channel(f"127.0.0.1:{rpc.port}") as channel:
-            yield HandMarket(host, clock, channel, rpc.port)
+            yield HandMarket(host, clock, channel, rpc.port, worker)
     finally:
         acknowledging.cancel()
         await host.stop()

@@ -37,6 +37,8 @@ def stop_changed(state: MarketState, event: Event) -> None:
         state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
         state.arrivals.end(job.job_id, state.time_us, None)
         reschedule(state, job)
+    elif job.state == lifecycle.SCHEDULED:
+        state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
     if job.job_id in state.queue:
         return_to_queue(state, job)  # its row and its expiry follow from its stops
     if body.plan:

@@ -210,7 +210,7 @@ def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Draft
 
 def _changeable_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
     """Return a job of the client that is placed and has not ended. Raise NotFound, NotYours or WrongState."""
-    job = job_of_client(state, job_id, client_id)
+    job = lifecycle.without_offer(job_of_client(state, job_id, client_id))
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can change only jobs that are in progress"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
@@ -284,26 +284,17 @@ def draft_edit(
     with the postings ``fee``.
     """
     changed = edit.job
-    event = events_pb.StopChanged(job=without_offer(changed))
+    event = events_pb.StopChanged(job=lifecycle.without_offer(changed))
     if plan is not None:
         event.plan.extend(plan.stops)
         announce_pickup(state, event.job, plan, seen_by_client(state, changed, seen))
-    elif changed.state == lifecycle.OFFERED:
-        for offer in open_offers(state, changed.offer_id):
+    elif changed.state in lifecycle.WAITING:
+        for offer in open_offers(state, state.jobs[changed.job_id].offer_id):
             drafts.add(offer_answered=withdrawal(offer, reason))
     elif changed.state == lifecycle.SCHEDULED and not edit.is_minor:
         end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts, fee)
         event.job.ClearField("reservation")
     return drafts.add(stop_changed=event).stop_changed
-
-
-def without_offer(job: job_pb.Job) -> job_pb.Job:
-    """Return the job as it is after its open offer is withdrawn, if it has one."""
-    if job.state != lifecycle.OFFERED:
-        return job
-    waiting = copied(job)
-    waiting.state, waiting.courier_id, waiting.offer_id = lifecycle.QUEUED, "", ""
-    return waiting
 
 
 # --- Obstacles

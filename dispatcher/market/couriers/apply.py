@@ -7,7 +7,9 @@ from dispatcher.market.shared.updates import add_earnings, end_silence, open_per
 from dispatcher.market.state.couriers import Clock
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.zone_queue import ZoneQueue
+from dispatcher.market.travel.disclosure import scattered_e7
 from geo.positions.cells import cell_at
+from geo.units import E7, to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 
@@ -54,7 +56,8 @@ def courier_offline(state: MarketState, event: Event) -> None:
     courier = state.couriers[body.courier_id]
     if state.policy.HasField("surge") and not courier.closing:
         number = state.courier_index[body.courier_id]
-        state.departed[number] = cell_at(*state.columns.last_point(number), state.policy.surge.resolution)
+        latitude, longitude = scattered_e7(number, *map(to_e7, state.columns.last_point(number)))
+        state.departed[number] = cell_at(latitude / E7, longitude / E7, state.policy.surge.resolution)
     courier.closing = False
     courier.ClearField("free_time")
     state.clocks[body.courier_id].advance(courier.state, occurred_us(body, state.time_us))

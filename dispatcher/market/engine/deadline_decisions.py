@@ -15,9 +15,10 @@ from dispatcher.market.changes.decide import time_out_change
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.operations import policy_and_zones
 from dispatcher.market.people.admissions import notify_of_expiry
+from dispatcher.market.reservations.decide import end_with_terms
 from dispatcher.market.reservations.steps import ReservationStep
 from dispatcher.market.reviews.standing import change_standing_by_rule
-from dispatcher.market.rounds.offers import answered
+from dispatcher.market.rounds.offers import answered, open_offers, withdrawal
 from dispatcher.market.series.decide import place_due_jobs
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.drafts import Drafts
@@ -46,18 +47,31 @@ def decide_due(state: MarketState, moved: PositionDelta, set_aside: SetAside, dr
 
     ``moved``: live positions, for decisions about scheduled jobs.
     """
+    closed = set[str]()
     for _, kind, name in state.due_by(drafts.now_us, set_aside.deadlines):
+        answers = _closing_offers(state, kind, name)
+        if any((Due.OFFER, answer.offer_id) in set_aside.deadlines for answer in answers):
+            continue
+        for answer in answers:
+            if answer.offer_id not in closed:  # an offer and several of its jobs can be due together
+                closed.add(answer.offer_id)
+                drafts.add(offer_answered=answer)
         if kind is Due.RESERVATION:
             ReservationStep(state, state.jobs[name], moved, set_aside, drafts.now_us, drafts).decide()
-        else:
+        elif kind is not Due.OFFER:
             _DECIDE[kind](state, name, drafts.now_us, drafts)
 
 
-def _offer_times_out(state: MarketState, offer_id: str, _now_us: int, drafts: Drafts) -> None:
-    drafts.add(offer_answered=answered(state.offers[offer_id], courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
+def _closing_offers(state: MarketState, kind: Due, name: str) -> list[events_pb.OfferAnswered]:
+    """Return the ends of offers at a deadline. A job that expired only after its offer would reveal that offer."""
+    if kind is Due.OFFER:
+        return [answered(state.offers[name], courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time")]
+    offers = open_offers(state, state.jobs[name].offer_id) if kind is Due.WAIT else ()
+    return [withdrawal(offer, "the job has expired") for offer in offers]
 
 
-def _job_queues(_state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
+def _job_queues(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
+    end_with_terms(state, state.jobs[job_id], events_pb.RESERVATION_END_CHANGED, "the job begins now", drafts)
     drafts.add(job_queued=events_pb.JobQueued(job_id=job_id))
 
 
@@ -97,7 +111,6 @@ def _policy_comes_into_force(state: MarketState, _name: str, _now_us: int, draft
 
 _DECIDE: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = complete(
     {
-        Due.OFFER: _offer_times_out,
         Due.QUEUE: _job_queues,
         Due.QUOTE: _job_expires,
         Due.WAIT: _job_expires,
@@ -110,7 +123,7 @@ _DECIDE: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = complete(
     },
     Due,
     "decisions about what is due",
-    without={Due.RESERVATION},
+    without={Due.OFFER, Due.RESERVATION},
 )
 
 
@@ -119,15 +132,9 @@ def entry_of(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
     match event.WhichOneof("body"):
         case "offer_answered":
             return frozenset({Due.OFFER}), event.offer_answered.offer_id
-        case "job_queued":
-            return frozenset({Due.QUEUE, Due.RESERVATION}), event.job_queued.job_id
-        case (
-            "reservation_offered"
-            | "reservation_answered"
-            | "confirmation_requested"
-            | "reservation_ended"
-            | "scheduling_postponed"
-        ) as body:
+        case ("job_queued" | "reservation_answered") as body:
+            return frozenset({Due.QUEUE, Due.RESERVATION}), getattr(event, body).job_id
+        case ("reservation_offered" | "confirmation_requested" | "reservation_ended" | "scheduling_postponed") as body:
             return frozenset({Due.RESERVATION}), getattr(event, body).job_id
         case "job_expired":
             return frozenset({Due.QUOTE, Due.WAIT}), event.job_expired.job_id

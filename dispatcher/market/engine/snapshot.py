@@ -309,8 +309,8 @@ def _restore_due(state: MarketState) -> None:
             state.due.push(end_us, Due.PERIOD, courier_id)
     for offer in state.offers.values():
         state.due.push(micros(offer.expire_time), Due.OFFER, offer.offer_id)
-    for job_id in state.queue:
-        if state.jobs[job_id].state == lifecycle.QUEUED:
+    for job_id in (*state.queue, *state.offered_jobs()):
+        if state.jobs[job_id].state in lifecycle.WAITING:
             state.push_wait_limit(state.jobs[job_id])
     for series in state.series.active():
         push_series(state, series)

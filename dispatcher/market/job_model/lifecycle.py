@@ -8,7 +8,7 @@ from itertools import product
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.errors import WrongState
-from dispatcher.core.messages import value_name
+from dispatcher.core.messages import copied, value_name
 from dispatcher.market.job_model.stops import route_of
 from dispatcher.money.prices import detour_amount
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -109,6 +109,7 @@ TRANSITIONS = (
     Transition(OFFERED, Step.ACCEPT, COURIER, ASSIGNED),
     Transition(OFFERED, Step.RETURN, COURIER, QUEUED),
     Transition(OFFERED, Step.CANCEL, CLIENT, CANCELLED),
+    Transition(OFFERED, Step.EXPIRE, RULE, EXPIRED),
     Transition(ASSIGNED, Step.ARRIVE, COURIER, AT_PICKUP),
     # Apps may skip reporting the arrival.
     Transition(ASSIGNED, Step.PICK_UP, COURIER, PICKED_UP),
@@ -169,6 +170,15 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
             step=step.name,
         )
     return found
+
+
+def without_offer(job: job_pb.Job) -> job_pb.Job:
+    """Return the job as it is after its open offer is withdrawn, if it has one. A client's calls start from it."""
+    if job.state != OFFERED:
+        return job
+    waiting = copied(job)
+    waiting.state, waiting.courier_id, waiting.offer_id = QUEUED, "", ""
+    return waiting
 
 
 def is_lost(job: job_pb.Job) -> bool:

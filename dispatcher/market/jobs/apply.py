@@ -187,6 +187,8 @@ def ready_reported(state: MarketState, event: Event) -> None:
     state.read_stops(job)
     if job.job_id in state.queue:
         return_to_queue(state, job)
+    elif job.state == lifecycle.OFFERED:
+        state.push_wait_limit(job)
     elif job.state == lifecycle.SCHEDULED:
         state.due.push(state.queue_moment(job), Due.QUEUE, job.job_id)
     elif job.state in lifecycle.HELD:

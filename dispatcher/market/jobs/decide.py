@@ -98,7 +98,7 @@ def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context
     if request.quote_id not in state.jobs:
         raise NotFound("job", request.quote_id, f"there is no quote {request.quote_id!r}")
     quoted = job_of_client(state, request.quote_id, request.client_id)
-    next_state(quoted, Step.PLACE)
+    next_state(lifecycle.without_offer(quoted), Step.PLACE)
     if now_us >= micros(quoted.quote_expire_time):
         raise WrongState("QUOTE_EXPIRED", "this quote has expired: request a new one", quote_id=quoted.job_id)
     with checked_again(quote_id=quoted.job_id):

@@ -108,7 +108,7 @@ def policy_set(state: MarketState, event: Event) -> None:
         state.surge = SurgeField()
         state.departed.clear()
     _recompute_queue(state)
-    for job_id in state.queue:
+    for job_id in (*state.queue, *state.offered_jobs()):
         state.push_wait_limit(state.jobs[job_id])
     for courier_id, courier in state.couriers.items():
         if courier.plan:

@@ -9,7 +9,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us
-from dispatcher.market.changes.decide import draft_edit, without_offer
+from dispatcher.market.changes.decide import draft_edit
 from dispatcher.market.changes.edits import merged
 from dispatcher.market.changes.follow_ups import choose_follow_up
 from dispatcher.market.changes.jobs import (
@@ -86,7 +86,7 @@ def change_stop(state: MarketState, request: InterveneRequest, context: Context)
     elif late_us := least_delay_us(state, changed, now_us):
         _refuse_late(job, change, {job.job_id: late_us})
         promise_from_now(state, changed, now_us)
-    kind, about = pb.INTERVENTION_KIND_CHANGE_STOP, about_job(without_offer(changed))
+    kind, about = pb.INTERVENTION_KIND_CHANGE_STOP, about_job(lifecycle.without_offer(changed))
     record(context, kind, request, **about, **which)
     record_for_asked(state, context, kind, request, job, about["courier_id"], **which)
     draft_edit(state, edit, plan, seen, BY_OPERATOR, context).stop_id = stop.stop_id

@@ -78,6 +78,8 @@ class ReservationStep:
         """Draft the events of the step."""
         job, scheduling = self.job, self.state.policy.matching.scheduling
         match job.reservation.state:
+            case _ if self.state.may_queue(job) and self.now_us >= self.state.queue_moment(job):
+                pass  # the job joins the queue anyway, for example because its goods are ready early
             case job_pb.RESERVATION_STATE_OFFERED:
                 time_out(self.state.reservation_offers[job.reservation.offer_id], self.drafts)
             case job_pb.RESERVATION_STATE_AGREED:
@@ -86,8 +88,6 @@ class ReservationStep:
                 end(job, events_pb.RESERVATION_END_NOT_CONFIRMED, self.drafts)
             case job_pb.RESERVATION_STATE_CONFIRMED:
                 self._begin_in_time()
-            case _ if self.now_us >= self.state.queue_moment(job):
-                pass  # the job joins the queue anyway, for example because its goods are ready early
             case _ if scheduling.HasField("offer_ahead") and self.now_us < last_offer_us(self.state.policy, job):
                 self._offer_ahead()
             case _:
@@ -254,7 +254,7 @@ def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneReque
     offer.offer_id, offer.intervention_decision_id = context.new_id("offer", event), decision_id
     fill_reservation_offer(offer, state, job, choice, now_us)
     offer.ClearField("reason")  # no costs were compared
-    # An open offer keeps the job out of the queue.
+    # An operator's open offer keeps the job out of the queue.
     expires_us = min(micros(offer.expire_time), max(state.queue_moment(job), now_us + LEAST_ANSWER_US))
     set_time(offer.expire_time, expires_us)
     set_span(offer.time_to_answer, expires_us - now_us)

@@ -18,7 +18,7 @@ from dispatcher.market.shared.job_checks import check_zones
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.set_aside import NOTHING, SetAside
-from dispatcher.market.travel.disclosure import seen_by_anyone
+from dispatcher.market.travel.disclosure import seen_by_anyone, without_offers
 from dispatcher.market.travel.speeds import paces
 from dispatcher.money.tariffs import tariff_for
 from geo.positions.cells import cell_at, cells_at, centre_of, radius_m
@@ -60,6 +60,7 @@ def availability_at(
     set_aside: SetAside = NOTHING,
 ) -> Availability:
     """Return the availability for a new job of this kind at a place."""
+    state = without_offers(state)
     area, columns = _Area(state, at, now_us), state.columns
     load = ONE_PERSON if kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
     has_capacity = (columns.persons >= load.persons) & (columns.parcels >= load.parcels)

@@ -28,7 +28,6 @@ from dispatcher.money.tariffs import saturated
 from geo.positions.cells import area_cell
 from geo.travel.models import Planar
 from geo.travel.roads.model import RouteQuery
-from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -245,16 +244,6 @@ def open_offers(state: MarketState, offer_id: str) -> list[offer_pb.Offer]:
     """Return an open offer, followed by the others of its wave; nothing if the offer is closed."""
     offer = state.offers.get(offer_id)
     return [] if offer is None else [offer, *other_offers(state, offer)]
-
-
-def spare_couriers(state: MarketState) -> Ints:
-    """Return the couriers with a wave offer who still count as free: all but one in each wave."""
-    spare = (
-        state.courier_index[offer.courier_id]
-        for offer_id, offer in state.offers.items()
-        if offer.wave_size and state.jobs[offer.jobs[0].job_id].offer_id != offer_id
-    )
-    return np.fromiter(spare, np.int64)
 
 
 def choose_others(

@@ -16,7 +16,6 @@ from dispatcher.core.reasons import Value, reason
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST
-from dispatcher.market.rounds.offers import spare_couriers
 from dispatcher.market.rounds.repositioning import AdviceProblem, checked_advice, towards_surge
 from dispatcher.market.shared.client_limits import unbacked_jobs
 from dispatcher.market.state.drafts import Drafts
@@ -24,6 +23,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rounds import QueuedJob, vehicle_mask
 from dispatcher.market.state.set_aside import NOTHING, SetAside
+from dispatcher.market.travel.disclosure import scattered_e7, without_offers
 from dispatcher.market.travel.speeds import paces
 from dispatcher.money.prices import DEMAND, Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, SCALE, counted, tick
@@ -46,6 +46,7 @@ def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[j
 
     A job counts while it waits. If a courier takes it, it counts until the policy's window has passed since it joined
     the queue. Quotes, scheduled jobs, and jobs that have ended without being completed never count.
+    ``state``: from ``without_offers``.
     """
     since_us = now_us - span(state.policy.surge.demand_window)
     has_vehicle = cache(lambda needs: _has_vehicle(state, needs))
@@ -53,12 +54,6 @@ def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[j
         job_id
         for job_id, row in state.queue.items()
         if not _is_too_late(state, state.jobs[job_id], now_us) and has_vehicle(_needs(row))
-    }
-    job_ids |= {
-        one.job_id
-        for offer in state.offers.values()
-        for one in offer.jobs
-        if state.jobs[one.job_id].state in lifecycle.WAITING
     }
     recent = [state.jobs[job_id] for job_id, at_us in state.queued_us.items() if at_us >= since_us]
     # A job that was postponed since has no queue_time.
@@ -125,7 +120,7 @@ def update_surge(
     state: MarketState, moved: PositionDelta, now_us: int, drafts: Drafts, set_aside: SetAside = NOTHING
 ) -> None:
     """Draft the multipliers of a tick, without absent couriers; nothing if there is no demand, supply or surge."""
-    policy = state.policy.surge
+    state, policy = without_offers(state), state.policy.surge
     unbacked = unbacked_jobs(state, now_us)
     jobs = np.array([_pickup_cell(job, policy) for job in demand(state, unbacked, now_us)], np.int64)
     couriers = _supply_cells(state, unbacked, moved, now_us, set_aside)
@@ -140,13 +135,13 @@ def _supply_cells(
 ) -> Ints:
     """Return the cells of free couriers and, for couriers who will soon be free, the cells where their plans end.
 
-    Of the couriers of a wave, all but one count as free. Free actions do not lower the supply: couriers count as free
+    Prices show these counts, so positions are coarse. Free actions do not lower the supply: couriers count as free
     if only ``unbacked`` jobs occupy them, or if they have gone offline since the last tick.
     """
     columns, policy = state.columns, state.policy.surge
-    latitude, longitude = columns.positions_with(moved)
+    latitude, longitude = scattered_e7(np.arange(columns.available.size), *columns.positions_with(moved))
     is_free = columns.available > 0
-    is_free[spare_couriers(state)] = is_free[_occupied_by(state, unbacked)] = True
+    is_free[_occupied_by(state, unbacked)] = True
     soon = (columns.en_route > 0) & (columns.end_us <= now_us + span(policy.supply_horizon)) & ~is_free
     latitude[soon], longitude[soon] = columns.ends_e7(soon)
     numbers = set_aside.present((is_free | soon).nonzero()[0])

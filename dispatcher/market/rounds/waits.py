@@ -17,7 +17,7 @@ from dispatcher.market.shared.client_limits import yielding_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.set_aside import SetAside
-from dispatcher.market.travel.disclosure import coarse_couriers
+from dispatcher.market.travel.disclosure import coarse_couriers, without_matching
 from dispatcher.market.travel.plans import left_us, overdue_stop
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -46,9 +46,11 @@ def explain_wait(
 ) -> pb.ExplainWaitResponse:
     """Return how many couriers each filter removes, the largest number first, with a sentence.
 
-    ``for_client``: start from coarse places. Raises WrongState unless the job waits.
+    ``for_client``: start from coarse places, and ignore offers. Raises WrongState unless the job waits.
     """
     job = state.job(job_id)
+    if for_client:
+        state, job = without_matching(state), lifecycle.without_offer(job)
     if job.state != lifecycle.QUEUED:
         raise WrongState("JOB_STATE", f"job {job_id!r} is {lifecycle.state_name(job.state)}", job_id=job_id)
     numbers, sharing = supply(state, now_us, set_aside)

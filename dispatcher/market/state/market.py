@@ -417,15 +417,21 @@ class MarketState:
         if kind is Due.CHANGE:
             return job.change.state == ASKED and micros(job.change.expire_time) == at_us
         if kind is Due.QUEUE:
-            # A job that is reserved, or offered ahead of time, joins the queue only if that fails.
-            is_open = job.reservation.state in (
-                job_pb.RESERVATION_STATE_UNSPECIFIED,
-                job_pb.RESERVATION_STATE_OPEN,
-            )
-            return job.state == lifecycle.SCHEDULED and is_open and self.queue_moment(job) == at_us
+            return self.may_queue(job) and self.queue_moment(job) == at_us
         if kind is Due.QUOTE:
             return job.state == lifecycle.QUOTED
-        return job.state == lifecycle.QUEUED and self.wait_limit(job) == at_us
+        return job.state in lifecycle.WAITING and self.wait_limit(job) == at_us
+
+    def may_queue(self, job: job_pb.Job) -> bool:
+        """Return whether a job joins the queue at its time. Only a reservation or an operator's offer keeps it out."""
+        offer = self.reservation_offers.get(job.reservation.offer_id)
+        is_kept = job.reservation.courier_id if offer is None else offer.intervention_decision_id
+        return job.state == lifecycle.SCHEDULED and not is_kept
+
+    def offered_jobs(self) -> list[str]:
+        """Return the ids of the jobs that wait outside the queue for an answer, once for each of their offers."""
+        job_ids = (one.job_id for offer in self.offers.values() for one in offer.jobs)
+        return [job_id for job_id in job_ids if self.jobs[job_id].state == lifecycle.OFFERED]
 
     def queue_moment(self, job: job_pb.Job) -> int:
         """Return when a scheduled job joins the queue, market time in microseconds."""

@@ -6,6 +6,7 @@ time that is computed from them. Every figure for a client therefore starts from
 
 from __future__ import annotations
 
+from copy import copy
 from dataclasses import replace
 from math import ceil, isnan
 from typing import NamedTuple
@@ -18,7 +19,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.policy.defaults import home_m
 from geo.travel.models import one_great_circle_m
-from geo.units import E7, Point, on_grid_e7, to_e7
+from geo.units import E7, Point, Whole, on_grid_e7, to_e7
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import tracking_pb2 as tracking_pb
 from matching.problem import Couriers
@@ -29,6 +30,8 @@ DECIMALS, COARSE_DECIMALS = 4, 2
 DEGREE_ERROR_M = 78_700
 # Clients see a coarse position until the courier is this far from the last stop of another client, in metres.
 LEFT_STOP_M = 200.0
+# Multiples of these steps fill a square evenly: 1/p and 1/p², where p is the plastic number (the R2 sequence).
+SCATTER_STEPS = (0.75488, 0.56984)
 
 
 class Disclosed(NamedTuple):
@@ -85,6 +88,37 @@ def seen_by_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.T
             shown.accuracy_metres = _error_m(COARSE_DECIMALS)
         shown.position.latitude, shown.position.longitude = here
     return shown
+
+
+def without_offers(state: MarketState) -> MarketState:
+    """Return a view of the state in which offered jobs wait, and their couriers have no offer. Do not change it."""
+    if not state.offers:
+        return state
+    shown = copy(state)
+    shown.queue = state.queue | {job_id: state.job_row(job_id) for job_id in state.offered_jobs()}
+    columns = shown.columns = copy(state.columns)
+    columns.available, columns.en_route = columns.available | columns.has_offer, columns.en_route.copy()
+    offered = [state.courier_index[offer.courier_id] for offer in state.offers.values()]
+    columns.en_route[offered] = columns.jobs[offered] > 0
+    return shown
+
+
+def without_matching(state: MarketState) -> MarketState:
+    """Return a view without offers, declines, planned jobs and queues of zones, which follow from exact positions."""
+    shown = copy(without_offers(state))
+    shown.exclusions, shown.planned, shown.queue_zone_of, shown.truncated = {}, {}, {}, ()
+    return shown
+
+
+def scattered_e7(number: Whole, latitude_e7: Whole, longitude_e7: Whole) -> tuple[Whole, Whole]:
+    """Return the point of a courier's coarse cell that their number chooses, for one courier or for arrays of them.
+
+    Use it to count couriers on another grid. Some cells of that grid contain no centre of a coarse cell, and would
+    always seem empty. Positions are in fixed-point degrees.
+    """
+    side = E7 // 10**COARSE_DECIMALS
+    north, east = (((number - 1) * round(step * side) + side // 2) % side - side // 2 for step in SCATTER_STEPS)
+    return on_grid_e7(latitude_e7, COARSE_DECIMALS) + north, on_grid_e7(longitude_e7, COARSE_DECIMALS) + east
 
 
 def seen_by_anyone(state: MarketState, moved: PositionDelta) -> PositionDelta:

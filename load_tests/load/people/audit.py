@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from dispatcher.core.messages import value_name
 from dispatcher.core.times import micros
 from dispatcher.log.ack_log import Ack
+from dispatcher.market.job_model.lifecycle import UNASSIGNED
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -112,7 +113,7 @@ def state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
 
     The earlier state follows from the job's timestamps. A job that its courier has since released counts as queued.
     """
-    if job.sequence <= view.sequence:
+    if job.state in UNASSIGNED:
         return state_name(job)
     entered = (
         (job.end_time, state_name(job)),

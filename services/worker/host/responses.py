@@ -24,7 +24,10 @@ from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import months_pb2 as months_pb
+from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import EVERYBODY, Call
 from services.calls.caller import CLIENT, COURIER, OPERATOR, VENDOR
@@ -128,14 +131,23 @@ def _finish_job_for_vendor(job: job_pb.Job, recipient: Recipient) -> None:
 
 
 _FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _finish_job}
+# A number of events, or the gap between two sequences, would show whether the market has made an offer.
+_WITHOUT_COUNTS: dict[type[Any], Action] = {
+    job_pb.JobSurge: lambda surge, _: surge.ClearField("sequence"),
+    transparency_pb.Decision: lambda decision, _: decision.ClearField("sequence"),
+    pay_pb.StatementLine: lambda line, _: line.ClearField("sequence"),
+    months_pb.Period: lambda period, _: period.ClearField("last_sequence"),
+    transparency_pb.EraseMyDataResponse: lambda erasure, _: erasure.ClearField("events"),
+}
 # These actions override _FOR_ANY_ROLE, which is why a courier gets no codes.
 _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
     CLIENT: {
         job_pb.Job: _finish_job_for_client,
         job_pb.JobChange: lambda change, _: privacy.redact_change_for_client(change),
+        **_WITHOUT_COUNTS,
     },
     OPERATOR: {job_pb.Job: _finish_job_for_operator},
-    VENDOR: {job_pb.Job: _finish_job_for_vendor},
+    VENDOR: {job_pb.Job: _finish_job_for_vendor, **_WITHOUT_COUNTS},
     COURIER: {
         job_pb.Job: _finish_job_for_courier,
         job_pb.JobChange: lambda change, _: privacy.redact_change_for_courier(change),

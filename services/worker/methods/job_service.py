@@ -9,6 +9,7 @@ from typing import Any
 
 from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain.privacy import states_shown_as
 from dispatcher.log import lookups, proof_files
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
@@ -23,7 +24,7 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
-from services.calls.caller import CLIENT, COURIER, VENDOR
+from services.calls.caller import CLIENT, COURIER, OPERATOR, VENDOR
 from services.spreadsheets.reader import OrderReader
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.addresses import Addresses
@@ -169,7 +170,7 @@ class JobService:
                 self._served.market_id,
                 person_id,
                 before,
-                request.states,
+                request.states if call.caller.role == OPERATOR else states_shown_as(request.states),
                 limit,
                 of_vendor=bool(request.vendor_id),
             ),
@@ -190,8 +191,6 @@ class JobService:
                 update = await updates.get()
                 if update is None:
                     raise MarketUnavailable("DRAINING", "the server is stopping: watch the job again")
-                if update.job is None and call.caller.role == VENDOR:
-                    continue  # vendors do not see where the courier is
                 updated = update.applied_to(job)
                 if updated is not None:
                     job = updated

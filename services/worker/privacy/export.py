@@ -80,7 +80,7 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
     await check_known(pool, market_id, person_id)
     with ExitStack() as stack:
         locations, offers, work_log = (stack.enter_context(tempfile.TemporaryFile("w+")) for _ in range(3))
-        if person_id in queries.couriers(served.market):
+        if is_courier := person_id in queries.couriers(served.market):
             trail = CourierTrail(person_id, locations, offers, work_log, await _dropoffs(pool, market_id, person_id))
             await read_trail(pool, market_id, trail, last, queries.policy(served.market).currency_code)
         profile = _profile(served.market, person_id, served.clock.now(), measured_us)
@@ -107,7 +107,8 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
             for name, rows in files.items():
                 with archive.open(name, "w") as entry:
                     async for row in rows:
-                        entry.write((json.dumps(row, ensure_ascii=False) + "\n").encode())
+                        shown = row if is_courier else _without_sequences(row)
+                        entry.write((json.dumps(shown, ensure_ascii=False) + "\n").encode())
             # One file at a time, because each can have megabytes.
             for job_id, sha256 in await proof_files.of_client(pool, market_id, person_id):
                 if content := await proof_files.load(pool, market_id, job_id, sha256):
@@ -118,6 +119,12 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
 def _plain(message: Message) -> Row:
     plain: Row = MessageToDict(with_sentences(message), preserving_proto_field_name=True)
     return plain
+
+
+def _without_sequences(row: Row) -> Row:
+    """Return a row without the sequences of events, whose gaps would show a client whether a job was offered."""
+    kept = ((name, value) for name, value in row.items() if name != "sequence")
+    return {name: _without_sequences(value) if isinstance(value, dict) else value for name, value in kept}
 
 
 async def _once(row: Row) -> AsyncIterator[Row]:
@@ -140,7 +147,8 @@ def _profile(market: Market, person_id: str, now_us: int, measured_us: int) -> R
     account, book = queries.account(market, person_id), queries.rating_book(market, person_id)
     row: Row = {
         "person_id": person_id,
-        "measures_time": timestamp(measured_us).ToJsonString(),
+        # Only couriers have measures, whose time can be that of the last event, such as an offer.
+        "measures_time": timestamp(measured_us if person_id in queries.couriers(market) else now_us).ToJsonString(),
         "standing": policy_pb.StandingLevel.Name(level_of(account.level)),
         "score": book.score(person_id, now_us / SECOND, queries.score_rules(market)),
         "ratings": book.rated[person_id].ratings if person_id in book.rated else 0,

@@ -7,6 +7,9 @@ import binascii
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESSIV
+
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.ids import pack, unpack
 from dispatcher.log import lookups
@@ -100,6 +103,19 @@ async def page_by_sequence(
     size, before = page_size or DEFAULT_PAGE, decode_page_token(token)
     rows = await read_rows(FROM_THE_END if before is None else before, size + 1)
     return [item for _, item in rows[:size]], page_token(rows[size - 1][0]) if len(rows) > size else ""
+
+
+def encrypt_token(token: str, key: bytes) -> str:
+    """Return a page token that nobody can read or make without the key (AES-SIV, RFC 5297); empty for an empty one."""
+    return token and _encoded(AESSIV(key).encrypt(_decoded(token), None))
+
+
+def decrypt_token(token: str, key: bytes) -> str:
+    """Return the token that ``encrypt_token`` got. Raises InvalidField."""
+    try:
+        return token and _encoded(AESSIV(key).decrypt(_decoded(token), None))
+    except (ValueError, InvalidTag) as error:
+        raise _invalid() from error
 
 
 def _place_token(place: Place) -> str:

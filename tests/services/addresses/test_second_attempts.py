@@ -10,6 +10,7 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.types_pb2 import Place
@@ -61,14 +62,17 @@ async def job(market, rider, courier) -> Job:
     ("method", "purpose"),
     [("try_again", job_pb.STOP_PURPOSE_SECOND_ATTEMPT), ("return_goods", job_pb.STOP_PURPOSE_RETURN)],
 )
-async def test_both_streams_bring_the_stop_that_the_courier_chooses(rider, courier, job, method, purpose) -> None:
+async def test_both_streams_bring_the_stop_that_the_courier_chooses(
+    market, rider, courier, job, method, purpose
+) -> None:
     async with aclosing(rider.watch(job)) as watched:
         await anext(watched)
         await getattr(courier, method)(job, FOUND)
         await courier.flush()
-        sequence = (await rider.job(job)).sequence
-        for events in (watched, courier.events()):
-            last = (await next_of(events, Job, sequence=sequence)).stops[-1]
+        sequence = queries.job(market.host.market, job.job_id).sequence
+        stops = (await rider.job(job)).stops
+        for events, latest in ((watched, {"stops": stops}), (courier.events(), {"sequence": sequence})):
+            last = (await next_of(events, Job, **latest)).stops[-1]
             assert (last.purpose, last.place) == (purpose, FOUND)
 
 
@@ -95,4 +99,5 @@ async def test_commands_record_a_second_attempt_at_an_address_and_list_the_stops
     shown = " ".join(result.output.split())
     for row in ("200 dropoff failed Eva Wrong door", "1 return removed", f"2 second attempt open Eva {FOUND.label}"):
         assert row in shown
-    assert (await next_of(courier.events(), Job, sequence=(await rider.job(job)).sequence)).stops[-1].place == FOUND
+    sequence = queries.job(market.host.market, job.job_id).sequence
+    assert (await next_of(courier.events(), Job, sequence=sequence)).stops[-1].place == FOUND

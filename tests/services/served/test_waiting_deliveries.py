@@ -49,7 +49,7 @@ async def test_a_planned_delivery_is_explained_in_german_and_is_once_on_its_time
         await CourierClient(market.couriers, "bo").online(HERE)
         job_id = await order(market, pickup_after=timestamp(market.clock.now() + 900 * SECOND))
         assert await rounds_logged(market) == 3
-        metadata = (*caller("client", "ann"), ("accept-language", "de"))
+        metadata = (*caller("operator", "olu"), ("accept-language", "de"))
         wait = await market.transparency.ExplainWait(
             transparency_pb.ExplainWaitRequest(job_id=job_id), metadata=metadata
         )

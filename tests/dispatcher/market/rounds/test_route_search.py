@@ -75,7 +75,7 @@ def test_a_round_with_another_courier_on_the_log_is_not_verified(field: str) -> 
 
 
 @pytest.mark.parametrize("solver", ["SOLVER_ROUTE_SEARCH", "SOLVER_MIN_COST_FLOW"])
-def test_client_couriers_and_operator_learn_that_a_job_is_planned(solver: str) -> None:
+def test_couriers_and_operator_but_no_client_learn_that_a_job_is_planned(solver: str) -> None:
     chosen = policy.load("delivery")
     chosen.matching.solver = solver
     bench = Bench(chosen)
@@ -90,7 +90,8 @@ def test_client_couriers_and_operator_learn_that_a_job_is_planned(solver: str) -
     assert other.sentence.endswith("planned for another courier.")
     assert not other.chosen_cost
     asked = "job", PositionDelta.none(), bench.now
-    assert bench.market.explain_wait(*asked, for_client=True).sentence.startswith("A courier is planned")
+    assert bench.market.explain_wait(*asked, for_client=False).sentence.startswith("A courier is planned")
+    assert bench.market.explain_wait(*asked, for_client=True).sentence == "2 of 2 couriers can take this job."
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert "planned" not in bench.market.explain_wait(*asked).sentence
 
