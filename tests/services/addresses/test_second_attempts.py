@@ -88,7 +88,7 @@ async def test_the_stream_refuses_an_address_and_names_the_call_that_finds_it(co
     ].place == FOUND
 
 
-async def test_commands_record_a_second_attempt_at_an_address_and_list_the_stops(market, rider, courier, job) -> None:
+async def test_commands_record_a_second_attempt_at_an_address_and_list_the_stops(market, courier, job) -> None:
     server = "--target", f"127.0.0.1:{market.port}", "--token", WALLET.token("operator", "olu")
     for command in (
         ("complete", "--step", "try_again", "--place", ADDRESS, "--reason", "the recipient has called"),

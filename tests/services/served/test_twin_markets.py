@@ -125,8 +125,8 @@ class Twin:
 
     async def _pass(self, seconds: int) -> None:
         """Let some couriers decline, and one perhaps take a break. Then let time pass, and run a round."""
-        state = self.market.host.market.state
-        for offer in [*state.offers.values(), *state.reservation_offers.values()]:
+        saved = self.market.host.market.snapshot()
+        for offer in [*saved.offers, *saved.reservation_offers]:
             if self._couriers.random() < 0.4:
                 answer = {"offer_id": offer.offer_id, "answer": "ANSWER_DECLINE"}
                 await self.send("CourierService/AnswerOffer", COURIER, courier_id=offer.courier_id, answer=answer)
