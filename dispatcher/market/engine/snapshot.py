@@ -222,7 +222,8 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.offers = {offer.offer_id: offer for offer in saved.offers}
     state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
     state.queue = {job_id: state.job_row(job_id) for job_id in saved.queued_job_ids}
-    state.queued_us = {job.job_id: micros(job.queue_time) for job in saved.jobs if job.HasField("queue_time")}
+    queued = sorted((micros(job.queue_time), job.job_id) for job in saved.jobs if job.HasField("queue_time"))
+    state.queued_us = {job_id: at_us for at_us, job_id in queued}
     state.truncated = tuple(saved.truncated_job_ids)
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     for interrupted in saved.interrupted:

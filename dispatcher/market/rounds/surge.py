@@ -55,9 +55,12 @@ def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[j
         for job_id, row in state.queue.items()
         if not _is_too_late(state, state.jobs[job_id], now_us) and has_vehicle(_needs(row))
     }
-    recent = [state.jobs[job_id] for job_id, at_us in state.queued_us.items() if at_us >= since_us]
-    # A job that was postponed since has no queue_time.
-    job_ids |= {job.job_id for job in recent if job.state in _TAKEN and job.HasField("queue_time")}
+    for job_id, at_us in reversed(state.queued_us.items()):
+        if at_us < since_us:
+            break
+        # A job that was postponed since has no queue_time.
+        if (job := state.jobs[job_id]).state in _TAKEN and job.HasField("queue_time"):
+            job_ids.add(job_id)
     return [state.jobs[job_id] for job_id in job_ids.difference(unbacked)]
 
 

@@ -61,6 +61,7 @@ def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
         state.demand.add(state.time_us, state.time_zone, place_of(state.zones, pickup))
     await_arrival(state, job)
     job.queue_time.CopyFrom(event.time)
+    state.queued_us.pop(job.job_id, None)
     state.queued_us[job.job_id] = state.time_us
     state.job_cells.add(degree_cell(*pickup))
     return_to_queue(state, job)

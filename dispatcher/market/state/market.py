@@ -123,7 +123,7 @@ class MarketState:
     visits: dict[str, list[Visit]] = field(default_factory=dict)
     patience: dict[str, Patience] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
-    # job id -> market time at which the job last joined the queue; follows from jobs
+    # job id -> market time at which the job last joined the queue, in order of time; follows from jobs
     queued_us: dict[str, int] = field(default_factory=dict)
     series: SeriesBook = field(default_factory=SeriesBook)
     # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.

@@ -47,7 +47,7 @@ def served_us(
     ``legs_us``: the time to each stop at the courier's pace. ``leaves_us``: when they are where the first leg begins.
     ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
-    visits = [expected_visit(state, visit, now_us) for visit in stops]
+    visits = [expected_visit(state, visit, now_us, ends_plan=visit is stops[LAST]) for visit in stops]
     legs = [rounded_us(state.delays.expected_leg_s(leg_us / SECOND) * SECOND) if leg_us else 0 for leg_us in legs_us]
     if stops and (arrived_us := plans.arrived_us(state, stops[0].key) or there_us):
         # The time since the arrival counts towards the stop's service.

@@ -5,6 +5,8 @@ The market learns only from jobs that were really picked up, and never by courie
 
 from __future__ import annotations
 
+from math import inf
+
 from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.job_model.promises import trip_of
@@ -82,14 +84,14 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
                 job.stops[visit.rank].usual_duration.seconds = round(seconds / STEP_S) * STEP_S
 
 
-def expected_visit(state: MarketState, visit: Visit, now_us: int) -> Visit:
+def expected_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: bool) -> Visit:
     """Return an open stop for an ETA, with the durations that the market has learned. It cannot begin in the past."""
     after_us, setup_us, stay_us = visit.after_us, visit.setup_us, visit.stay_us - visit.learned_us
     learned = _BY_STOP.get((state.jobs[visit.key.job_id].kind, FIRST if visit.rank == FIRST else LAST), GOODS_PICKUP)
     if visit.rank == FIRST:
         setup_us = round(_estimate_s(state, learned, visit.point, now_us, setup_us / SECOND or FIRST_PICKUP_S) * SECOND)
         after_us += setup_us
-    elif visit.service_us is None and not stay_us:
+    elif visit.service_us is None and not (stay_us or ends_plan):  # the last stay delays nothing
         stay_us = round(_estimate_s(state, learned, visit.point, now_us, 0) * SECOND)
     return Visit(visit.point, max(after_us, now_us), visit.before_us, visit.service_us, setup_us, stay_us)
 
@@ -112,7 +114,8 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
             if since_us < pickup.after_us <= ended_us and not is_estimated(other):
                 since_us = pickup.after_us
     stayed_s = (ended_us - since_us) // SECOND
-    usual_s = _estimate_s(state, learned, point, ended_us, FIRST_PICKUP_S)
+    # Only goods keep a courier waiting for their preparation.
+    usual_s = _estimate_s(state, learned, point, ended_us, FIRST_PICKUP_S) if job.kind == DELIVERY else inf
     has_ordered = ordered_until_us(visits[1:]) > since_us or visits[FIRST].service_us is not None
     has_waited = bool(arrived_us) and not has_ordered and stayed_s > 2 * usual_s + WAITED_S
     if job.kind == DELIVERY:
