@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
@@ -19,11 +19,13 @@ from dispatcher.market.shared import client_limits as limits
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import ClosedOffer
 from dispatcher.market.travel import disclosure
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1.snapshot_pb2 import InterruptedJob
 
 # --- Jobs and offers
 
@@ -48,9 +50,9 @@ def stop_code(market: Market, job: job_pb.Job, stop: job_pb.JobStop) -> str:
     return proofs.stop_code(market.state, job, stop)
 
 
-def courier_for_recipient(job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
+def courier_for_recipient(market: Market, job: job_pb.Job, seen: job_pb.JobCourier) -> tracking_pb.TrackedCourier:
     """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``seen``."""
-    return disclosure.seen_by_recipient(job, seen)
+    return disclosure.seen_by_recipient(market.state, job, seen)
 
 
 def jobs(market: Market) -> Mapping[str, job_pb.Job]:
@@ -103,6 +105,11 @@ def offers(market: Market) -> Mapping[str, offer_pb.Offer]:
     return market.state.offers
 
 
+def is_open_offer(market: Market, offer_id: str) -> bool:
+    """Return whether a courier can still answer an offer, also one of a scheduled job."""
+    return offer_id in market.state.offers or offer_id in market.state.reservation_offers
+
+
 def reserved_jobs(market: Market, courier_id: str) -> list[job_pb.Job]:
     """Return the scheduled jobs that a courier has reserved, by pickup time."""
     return reservations.reserved_jobs(market.state, courier_id)
@@ -148,3 +155,13 @@ def lost_jobs(market: Market) -> Iterator[lost_contact.LostJob]:
 def lost_job_sentence(market: Market, lost: lost_contact.LostJob, now_us: int) -> str:
     """Return what happens to a job after lost contact with its courier, and what the operator can do."""
     return lost_contact.task_sentence(market.state, lost, now_us)
+
+
+def late_reports(market: Market) -> Iterable[InterruptedJob]:
+    """Return the reports that wait for an operator, for each job and courier."""
+    return market.state.reported_late.values()
+
+
+def cash_differences(market: Market) -> Iterable[events_pb.CashReported]:
+    """Return the last day's reports of another amount of cash than was due."""
+    return market.state.cash_differences.values()

@@ -123,7 +123,7 @@ class MarketState:
     visits: dict[str, list[Visit]] = field(default_factory=dict)
     patience: dict[str, Patience] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
-    # job id -> market time at which the job last joined the queue; follows from jobs
+    # job id -> market time at which the job last joined the queue, in order of time; follows from jobs
     queued_us: dict[str, int] = field(default_factory=dict)
     series: SeriesBook = field(default_factory=SeriesBook)
     # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
@@ -144,8 +144,12 @@ class MarketState:
     columns: CourierColumns = field(default_factory=CourierColumns)
     # job id -> courier id -> for how long the job is not offered to the courier
     exclusions: dict[str, dict[str, Exclusion]] = field(default_factory=dict)
-    # (job id, courier id) -> a job that the courier lost because their phone was silent; in order of time
+    # (job id, courier id) -> a job that has left the courier before its completion; in order of time
     interrupted: OrderedDict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=OrderedDict)
+    # The same records while they have reports that wait for an operator. These never expire.
+    reported_late: dict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=dict)
+    # (job id, stop id) -> a recent report of another amount than was due, without postings; in order of arrival
+    cash_differences: dict[tuple[str, int], events_pb.CashReported] = field(default_factory=dict)
     # zone name -> courier id -> place; in the order of rank
     zone_queues: dict[str, ZoneQueue] = field(default_factory=dict)
     # courier id -> zone of the queue that the courier is in; follows from zone_queues
@@ -295,6 +299,17 @@ class MarketState:
                 return visit
         raise KeyError(stop_id)
 
+    def kept_job(self, job_id: str, courier_id: str) -> snapshot_pb.InterruptedJob | None:
+        """Return the record of a job that has left a courier, or None."""
+        return self.reported_late.get((job_id, courier_id)) or self.interrupted.get((job_id, courier_id))
+
+    def keep_job(self, kept: snapshot_pb.InterruptedJob) -> None:
+        """Store such a record as the newest one, among those that wait for an operator or among the others."""
+        key = kept.job_id, kept.courier_id
+        for records in (self.interrupted, self.reported_late):
+            records.pop(key, None)
+        (self.reported_late if kept.waiting else self.interrupted)[key] = kept
+
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""
         if courier_id not in self.couriers:
@@ -417,15 +432,21 @@ class MarketState:
         if kind is Due.CHANGE:
             return job.change.state == ASKED and micros(job.change.expire_time) == at_us
         if kind is Due.QUEUE:
-            # A job that is reserved, or offered ahead of time, joins the queue only if that fails.
-            is_open = job.reservation.state in (
-                job_pb.RESERVATION_STATE_UNSPECIFIED,
-                job_pb.RESERVATION_STATE_OPEN,
-            )
-            return job.state == lifecycle.SCHEDULED and is_open and self.queue_moment(job) == at_us
+            return self.may_queue(job) and self.queue_moment(job) == at_us
         if kind is Due.QUOTE:
             return job.state == lifecycle.QUOTED
-        return job.state == lifecycle.QUEUED and self.wait_limit(job) == at_us
+        return job.state in lifecycle.WAITING and self.wait_limit(job) == at_us
+
+    def may_queue(self, job: job_pb.Job) -> bool:
+        """Return whether a job joins the queue at its time. Only a reservation or an operator's offer keeps it out."""
+        offer = self.reservation_offers.get(job.reservation.offer_id)
+        is_kept = job.reservation.courier_id if offer is None else offer.intervention_decision_id
+        return job.state == lifecycle.SCHEDULED and not is_kept
+
+    def offered_jobs(self) -> list[str]:
+        """Return the ids of the jobs that wait outside the queue for an answer, once for each of their offers."""
+        job_ids = (one.job_id for offer in self.offers.values() for one in offer.jobs)
+        return [job_id for job_id in job_ids if self.jobs[job_id].state == lifecycle.OFFERED]
 
     def queue_moment(self, job: job_pb.Job) -> int:
         """Return when a scheduled job joins the queue, market time in microseconds."""

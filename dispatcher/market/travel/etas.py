@@ -47,7 +47,7 @@ def served_us(
     ``legs_us``: the time to each stop at the courier's pace. ``leaves_us``: when they are where the first leg begins.
     ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
-    visits = [expected_visit(state, visit, now_us) for visit in stops]
+    visits = [expected_visit(state, visit, now_us, ends_plan=visit is stops[LAST]) for visit in stops]
     for index in range(1, len(stops)):  # a tour stays once at its shop
         if stops[index].point == stops[index - 1].point and state.jobs[stops[index].key.job_id].goods == PARCEL:
             visits[index] = visits[index]._replace(setup_us=0)
