@@ -61,6 +61,7 @@ def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
         state.demand.add(state.time_us, state.time_zone, place_of(state.zones, pickup))
     await_arrival(state, job)
     job.queue_time.CopyFrom(event.time)
+    state.queued_us.pop(job.job_id, None)
     state.queued_us[job.job_id] = state.time_us
     state.job_cells.add(degree_cell(*pickup))
     return_to_queue(state, job)
@@ -215,6 +216,21 @@ def remove_from_courier(
     clock = state.clocks[courier_id]
     state.demand.add_engaged(clock.unchecked_us, isinstance(body, events_pb.JobCompleted | events_pb.JobFailed))
     clock.end_job(body.unproven_basis_points)
+
+
+def recorded_stops(job: job_pb.Job) -> list[events_pb.StopReport]:
+    """Return the step and the amount of cash of each stop that has ended or has cash."""
+    steps = {
+        job_pb.STOP_STATE_SERVED: courier_pb.PROGRESS_STEP_COMPLETED,
+        job_pb.STOP_STATE_FAILED: courier_pb.PROGRESS_STEP_FAILED,
+    }
+    return [
+        events_pb.StopReport(
+            stop=stop.stop_id, step=steps.get(stop.state), cash={"minor_units": stop.cash_taken.minor_units}
+        )
+        for stop in job.stops
+        if stop.state in steps or stop.HasField("cash_taken")
+    ]
 
 
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
