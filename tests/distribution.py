@@ -57,6 +57,7 @@ UNITS = {
     "tests/dispatcher/measures/": 8,
     "tests/services/analysis/tables/": 7,
     "tests/services/served/test_equivalence.py": 6,
+    "tests/services/served/test_money_model.py": 6,
     "tests/load_tests/test_recorded_decisions.py": 5,
     "tests/dispatcher/market/engine/test_market_model.py": 3,
 }

@@ -13,10 +13,11 @@ from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from dispatcher.core.ids import keyed_hash, pack
 from geo.units import Ints
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1.operations_service_pb2 import InterveneRequest, ReverseEntryRequest
 
 # --- Idempotency
 
@@ -182,11 +183,20 @@ class OpenPeriod(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleMonth:
-    """Record that periods of a month are paid. ``open_periods``: by person and role, as the tables have them now."""
+    """Record that periods of a month are paid. ``open_periods``: by person and account, as the tables have them."""
 
     operator_id: str
     asked: months_pb.SettleMonthRequest
     open_periods: Mapping[tuple[str, int], OpenPeriod]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReverseEntry:
+    """Reverse a payment, write-off or netting. ``entry``: its event, or None if the person has none to reverse."""
+
+    operator_id: str
+    asked: ReverseEntryRequest
+    entry: events_pb.Event | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

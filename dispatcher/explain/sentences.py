@@ -74,6 +74,8 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
         pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("An operator settled {amount} of your account: {reference}."),
         pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your account."),
+        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator netted {amount} between your accounts."),
+        pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("An operator reversed an entry of {amount}."),
         pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator admitted you as a courier."),
         pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("An operator asked a reviewer whether you may continue to work."),
         pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("An operator changed your limits as a client."),
@@ -260,6 +262,19 @@ def surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
     return language.gettext("Surge adds {amount} to your pay: {rule}.", amount=amount, rule=rule)
 
 
+ACCOUNTS = {
+    types_pb.ACCOUNT_CLIENT: N_("Account: fares."),
+    types_pb.ACCOUNT_COURIER: N_("Account: pay."),
+    types_pb.ACCOUNT_REVIEWER: N_("Account: pay for reviews."),
+    types_pb.ACCOUNT_COURIER_CASH: N_("Account: cash that the courier holds."),
+    types_pb.ACCOUNT_CLIENT_CASH: N_("Account: cash held for the client."),
+}
+_DIRECTIONS = {
+    types_pb.PAYMENT_DIRECTION_PERSON_PAYS: N_("You owed this amount."),
+    types_pb.PAYMENT_DIRECTION_PLATFORM_PAYS: N_("You were owed this amount."),
+}
+
+
 def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
     """Explain what an operator did. ``amount``: what the person gets, negative for what they pay, in minor units."""
     about = body.intervention
@@ -280,6 +295,8 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     violations = "; ".join([*about.accepted_violations, *(sentence(why, language) for why in about.why)])
     return joined(
         did,
+        language.gettext(ACCOUNTS[about.account]) if about.account in ACCOUNTS else "",
+        language.gettext(_DIRECTIONS[about.direction]) if about.direction in _DIRECTIONS else "",
         _payment_sentence(body, amount, language) if amount else "",
         language.gettext("You agreed: {evidence}.", evidence=about.evidence) if about.evidence else "",
         language.gettext("The operator accepted that: {violations}.", violations=violations) if violations else "",

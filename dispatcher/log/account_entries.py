@@ -1,6 +1,6 @@
 """The table of the ledger's entries by person: write it from events, and sum it by month.
 
-A period is the set of a person's entries in one role and month that one event has settled, or that are still open.
+A period is the set of a person's entries in one account and month that one event has settled, or that are still open.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from dispatcher.core.events import paid_for
 from dispatcher.core.times import micros
 from dispatcher.log.sql import query
 from dispatcher.log.store import moment
-from dispatcher.money.ledger import CLIENT
 from dispatcher.money.months import AMOUNTS, Month, amounts_of
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb
@@ -40,12 +39,16 @@ class Entries:
         for line, ((person_id, account), amounts) in enumerate(amounts_of(body.postings).items()):
             key = event.sequence, line, time, person_id, account, job_id, reference, settled.month
             self.rows.append((*key, *(saturated(amounts[name]) for name in AMOUNTS)))
-            by = event.sequence, time, person_id
-            if settled.last_sequence:
+            by = event.sequence, time, person_id, account
+            if about.reversed_sequence:
+                self.settlements.append(
+                    ("reverse_entry", (event.sequence, about.reversed_sequence, person_id, account))
+                )
+            elif settled.last_sequence:
                 month = settled.month, moment(micros(settled.start_time)), moment(micros(settled.end_time))
-                self.settlements.append(("settle_period", (*by, account, *month, settled.last_sequence)))
-            elif not settled.month and (amounts["payments"] or amounts["write_offs"]):
-                self.settlements.append(("settle_account", (*by, CLIENT)))
+                self.settlements.append(("settle_period", (*by, *month, settled.last_sequence)))
+            elif not settled.month and about.direction:
+                self.settlements.append(("settle_account", by))
 
 
 # --- Read
@@ -54,7 +57,7 @@ class Entries:
 class Detail(IntEnum):
     """What one row of a month sums."""
 
-    ROLES = 0
+    ACCOUNTS = 0
     PERIODS = 1
     LINES = 2
 
@@ -76,3 +79,9 @@ async def sums(
 def amounts_in(row: asyncpg.Record) -> months_pb.MonthAmounts:
     """Return the amounts of a row."""
     return months_pb.MonthAmounts(**{name: saturated(int(row[name])) for name in AMOUNTS})
+
+
+async def reversible_entry(pool: asyncpg.Pool, market_id: str, person_id: str, sequence: int) -> events_pb.Event | None:
+    """Return an event if it is a payment, write-off or netting of the person that can still be reversed."""
+    body = await pool.fetchval(query("reversible_entry"), market_id, sequence, person_id)
+    return None if body is None else events_pb.Event.FromString(body)

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
+from dispatcher.log.conversion import LogConversion
 from dispatcher.log.files import LogFileError, last_event, open_log, read_log_part, write_event
 from gig.v1 import events_pb2 as events_pb
 
@@ -131,9 +132,10 @@ async def write_part(
 
 def events_of(parts: list[Part]) -> Iterator[events_pb.Event]:
     """Yield all events of a backup. Raise LogFileError for a damaged file, or one that does not match its name."""
+    conversion = LogConversion()
     for part in parts:
         sequence = part.first - 1
-        for event in read_log_part(part.path, sequence):
+        for event in read_log_part(part.path, sequence, conversion):
             sequence = event.sequence
             yield event
         if sequence != part.last:

@@ -1,20 +1,26 @@
 """Convert an event of an earlier version, from commit b5c4de13 on, to the present form.
 
-A conversion never changes a sequence, a time or an amount of money, and leaves an event of the present form as it is.
+A conversion never changes a sequence, a time or a person's total, and leaves an event of the present form as it is.
 """
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import cache, partial
-from typing import Any
+from itertools import accumulate
+from typing import Any, NamedTuple
 
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import descriptor_of, fields_towards
+from dispatcher.core.events import WITH_POSTINGS
+from dispatcher.core.messages import copied, descriptor_of, fields_towards
+from dispatcher.core.times import micros
 from dispatcher.market.job_model import stops
 from dispatcher.market.job_model.orders import fill_order
+from dispatcher.money import accounts
+from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.removed import drop_removed
 from geo.travel.models import one_great_circle_m
@@ -22,17 +28,22 @@ from gig.v1 import earlier_pb2 as earlier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.months_pb2 import SettledMonth
 
 OLDEST_COMMIT = "b5c4de13"
 
 
 def convert(event: events_pb.Event) -> events_pb.Event:
-    """Convert an event in place, and return it."""
+    """Convert an event in place, and return it. Only a LogConversion also finds the accounts of a settlement."""
     kind = event.WhichOneof("body")
     if kind in ("policy_set", "policy_announced"):
         drop_removed(getattr(event, kind).policy)
     if kind == "policy_set":
         fill_in(event.policy_set.policy)  # the market relies on the defaults, and early policies left some out
+    if kind in WITH_POSTINGS:
+        for transfer in getattr(event, kind).postings.transfers:
+            transfer.account = _CASH_ACCOUNTS.get((transfer.account, transfer.line), transfer.account)
     if kind is not None:
         convert_stops(getattr(event, kind))
         getattr(event, kind).DiscardUnknownFields()  # the fields that the contract has lost
@@ -42,6 +53,113 @@ def convert(event: events_pb.Event) -> events_pb.Event:
 def is_too_old(event: events_pb.Event) -> bool:
     """Return whether an event has a form that only OLDEST_COMMIT can convert: a job without a number."""
     return event.HasField("job_placed") and not event.job_placed.job.number
+
+
+# --- Accounts for cash
+#
+# A person had one balance, so a settlement also netted their cash against their pay or fares. It keeps its amount, and
+# gets that netting as further transfers.
+
+_CASH_ACCOUNTS = {
+    (COURIER, accounts.CASH_FARE): accounts.COURIER_CASH,
+    (COURIER, accounts.CASH_ON_DELIVERY): accounts.COURIER_CASH,
+    (CLIENT, accounts.CASH_ON_DELIVERY): accounts.CLIENT_CASH,
+}
+
+
+class _Entry(NamedTuple):
+    """A change of a balance. ``month``: the one that a settlement names, or empty; None for all other entries."""
+
+    sequence: int
+    time_us: int
+    account: types_pb.Account
+    amount: int
+    month: str | None
+
+
+class LogConversion:
+    """Convert the events of one log, in order from its first one. An event may come again later."""
+
+    def __init__(self) -> None:
+        self._sequence = 0
+        self._open: dict[str, list[_Entry]] = defaultdict(list)
+        self._settlements: dict[int, events_pb.OperatorActed] = {}
+
+    def convert(self, event: events_pb.Event) -> events_pb.Event:
+        """Convert an event in place, and return it."""
+        kind = convert(event).WhichOneof("body")
+        if event.sequence in self._settlements:
+            event.operator_acted.CopyFrom(self._settlements[event.sequence])
+        elif event.sequence == self._sequence + 1:
+            self._sequence += 1
+            if kind in WITH_POSTINGS:
+                self._follow(event, getattr(event, kind).postings)
+        return event
+
+    def _follow(self, event: events_pb.Event, postings: types_pb.Postings) -> None:
+        """Convert a settlement, and keep each person's entries that are not settled."""
+        about = event.operator_acted.intervention
+        if about.person_id and postings.transfers and not about.account:
+            settled = _convert_settlement(event.operator_acted, self._open[about.person_id])
+            self._settlements[event.sequence] = copied(event.operator_acted)
+            if settled:
+                self._open[about.person_id] = [one for one in self._open[about.person_id] if one not in settled]
+                return
+        month = about.settled_month.month if about.person_id else None
+        for (person_id, account), amount in accounts.changes_of(postings).items():
+            self._open[person_id].append(_Entry(event.sequence, micros(event.time), account, amount, month))
+
+
+def _convert_settlement(body: events_pb.OperatorActed, entries: list[_Entry]) -> set[_Entry]:
+    """Give a settlement its account, direction and netting. Return the entries that it settles; none for a part."""
+    about, paid = body.intervention, body.postings.transfers[0]
+    meant = _entries_meant(entries, paid, about.settled_month)
+    if _due(entries).total() == paid.minor_units and _due(meant) != _due(entries):
+        meant = entries  # it has brought the whole balance to 0, so no account stays open in another month
+        about.ClearField("settled_month")
+    due, sign = _due(meant), 1 if paid.minor_units > 0 else -1
+    paid.account = about.account = max(due, key=lambda account: sign * due[account], default=paid.account)
+    about.direction = accounts.PERSON_PAYS if sign > 0 else accounts.PLATFORM_PAYS
+    due[paid.account] -= paid.minor_units
+    is_whole = not due.total()
+    for other in sorted(due.keys() - {paid.account}):
+        # A part nets nothing, except what it pays beyond its own account.
+        if amount := due[other] if is_whole else sign * max(min(sign * due[other], -sign * due[paid.account]), 0):
+            due[paid.account] += amount
+            for account, change in (other, amount), (paid.account, -amount):
+                body.postings.transfers.add(
+                    account=account, holder_id=paid.holder_id, minor_units=change, line=accounts.NETTING
+                )
+    return set(meant) if is_whole else set()
+
+
+def _entries_meant(entries: list[_Entry], paid: types_pb.Posting, month: SettledMonth) -> list[_Entry]:
+    """Return the entries that a settlement was for: a month in one role, the oldest ones that it covers, or all."""
+    if month.month:
+        return [
+            one
+            for one in entries
+            if one.account in (paid.account, accounts.NETS_AGAINST.get(paid.account))
+            and (
+                one.month == month.month
+                if one.month
+                else micros(month.start_time) <= one.time_us < micros(month.end_time)
+            )
+            and not 0 < month.last_sequence < one.sequence
+        ]
+    parts, others = [one for one in entries if one.month == ""], [one for one in entries if one.month != ""]
+    balances = dict(zip((one.sequence for one in others), accumulate(one.amount for one in others), strict=True))
+    covered = _due(parts).total() - paid.minor_units
+    last = max((sequence for sequence, balance in balances.items() if balance == covered), default=0)
+    return parts + [one for one in others if one.sequence <= last] if last else entries
+
+
+def _due(entries: list[_Entry]) -> Counter[types_pb.Account]:
+    """Return the change of each account that settles some entries."""
+    due: Counter[types_pb.Account] = Counter()
+    for one in entries:
+        due[one.account] -= one.amount
+    return due
 
 
 # --- One list of stops

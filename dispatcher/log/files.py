@@ -19,7 +19,7 @@ from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[impor
 
 from dispatcher.core.errors import DamagedLog, remedy_for_damage
 from dispatcher.core.times import event_micros
-from dispatcher.log.conversion import OLDEST_COMMIT, convert, is_too_old
+from dispatcher.log.conversion import OLDEST_COMMIT, LogConversion, is_too_old
 from gig.v1 import events_pb2 as events_pb
 
 NEWER_VERSION = "was written by a newer version of gig-dispatch"
@@ -127,7 +127,7 @@ def write_log(path: Path, events: Iterable[events_pb.Event]) -> int:
 
 def read_log(path: Path) -> Iterator[events_pb.Event]:
     """Yield the events of a file. Raises LogFileError for an empty or damaged file."""
-    events = read_log_part(path, 0)
+    events = read_log_part(path, 0, LogConversion())
     first = next(events, None)
     if first is None:
         raise LogFileError(f"{path}: is empty: write the log again with gig log export")
@@ -135,10 +135,10 @@ def read_log(path: Path) -> Iterator[events_pb.Event]:
     yield from events
 
 
-def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
+def read_log_part(path: Path, after: int, conversion: LogConversion) -> Iterator[events_pb.Event]:
     """Yield the events of a file that begins right after event ``after``, in the present form.
 
-    Raises LogFileError if the file begins elsewhere or is damaged.
+    ``conversion``: the same for all parts of a log. Raises LogFileError if the file begins elsewhere or is damaged.
     """
     last = after
     with open_log(path, "rb") as file:
@@ -159,7 +159,7 @@ def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
                 raise LogFileError(f"{path}: event {last} {violation}: {remedy}")
             if is_too_old(event):
                 raise LogFileError(f"{path}: {TOO_OLD}")
-            yield convert(event)
+            yield conversion.convert(event)
 
 
 def last_event(path: Path) -> events_pb.Event:

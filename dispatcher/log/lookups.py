@@ -32,6 +32,7 @@ class PayLine:
     currency_code: str
     rule: str
     why: bytes
+    account: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -123,6 +123,7 @@ class Rows:
                     body.postings.currency_code,
                     leg.rule,
                     leg.why.SerializeToString(),
+                    leg.account,
                 )
             )
 

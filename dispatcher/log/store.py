@@ -123,19 +123,22 @@ class LogReader:
             rows = await self.database.fetch(query("read"), self.market_id, after, READ_BATCH)
             for row in rows:
                 after = row["sequence"]
-                yield self.event_of(self.market_id, after, row["body"])
+                yield self._event(after, row["body"])
             if len(rows) < READ_BATCH:
                 return
 
     async def read_batch(self, after: int, count: int = READ_BATCH) -> list[events_pb.Event]:
         """Return the next events after a sequence: ``count``, or fewer at the end of the log."""
         rows = await self.database.fetch(query("read"), self.market_id, after, count)
-        return [self.event_of(self.market_id, row["sequence"], row["body"]) for row in rows]
+        return [self._event(row["sequence"], row["body"]) for row in rows]
 
     async def read_among(self, sequences: Sequence[int]) -> list[events_pb.Event]:
         """Return the events with these sequences, in order."""
         rows = await self.database.fetch(query("events_among"), self.market_id, sequences)
-        return [self.event_of(self.market_id, row["sequence"], row["body"]) for row in rows]
+        return [self._event(row["sequence"], row["body"]) for row in rows]
+
+    def _event(self, sequence: int, body: bytes) -> events_pb.Event:
+        return self.event_of(self.market_id, sequence, body)
 
     @staticmethod
     def event_of(market_id: str, sequence: int, body: bytes) -> events_pb.Event:

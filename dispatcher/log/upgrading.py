@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 from dispatcher.core.errors import StaleWriter
-from dispatcher.log.conversion import convert
+from dispatcher.log.conversion import LogConversion
 from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
 from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
 from gig.v1 import events_pb2 as events_pb
@@ -17,9 +17,12 @@ REPORT_EVERY = 500 * READ_BATCH
 
 
 class _ConvertingReader(LogReader):
-    @staticmethod
-    def event_of(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
-        return convert(LogReader.event_of(market_id, sequence, body))
+    def __init__(self, stored: LogReader) -> None:
+        super().__init__(stored.database, stored.market_id)
+        self._conversion = LogConversion()
+
+    def _event(self, sequence: int, body: bytes) -> events_pb.Event:
+        return self._conversion.convert(super()._event(sequence, body))
 
     async def snapshot_sequences(self) -> list[int]:
         """Return none, because snapshots are not converted."""
@@ -29,7 +32,7 @@ class _ConvertingReader(LogReader):
 async def in_present_form(reader: LogReader) -> LogReader:
     """Return a reader that yields the events of the same log in the present form, and changes nothing."""
     if await reader.database.fetchval(query("needs_conversion"), reader.market_id):
-        return _ConvertingReader(reader.database, reader.market_id)
+        return _ConvertingReader(reader)
     return reader
 
 
@@ -59,12 +62,12 @@ async def upgrade_log(store: LogStore) -> bool:
 
 async def _convert_events(connection: Connection, market_id: str) -> int:
     """Rewrite the events of an earlier form, and return their number."""
-    after, read, changed = 0, 0, 0
+    after, read, changed, conversion = 0, 0, 0, LogConversion()
     while rows := await connection.fetch(query("read"), market_id, after, READ_BATCH):
         converted = []
         for after, body in rows:
             event = LogReader.event_of(market_id, after, body)
-            converted.append((after, event.SerializeToString(), convert(event)))
+            converted.append((after, event.SerializeToString(), conversion.convert(event)))
         changed += await write_changed(connection, "event", market_id, converted)
         read += len(rows)
         if read % REPORT_EVERY == 0:

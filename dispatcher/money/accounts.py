@@ -10,53 +10,69 @@ from collections import Counter
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core import money
-from dispatcher.money.ledger import PLATFORM
+from dispatcher.core.formatting import choice_text
+from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.money.tariffs import saturated
 from gig.v1 import types_pb2 as types_pb
 
 SETTLEMENT, WRITE_OFF = types_pb.PRICE_LINE_KIND_SETTLEMENT, types_pb.PRICE_LINE_KIND_WRITE_OFF
 CASH_FARE, CASH_ON_DELIVERY = types_pb.PRICE_LINE_KIND_CASH_FARE, types_pb.PRICE_LINE_KIND_CASH_ON_DELIVERY
+NETTING = types_pb.PRICE_LINE_KIND_NETTING
 # Kinds of lines that move money between accounts. They are neither prices nor earnings.
-TRANSFERS = frozenset({SETTLEMENT, WRITE_OFF, CASH_FARE, CASH_ON_DELIVERY})
+TRANSFERS = frozenset({SETTLEMENT, WRITE_OFF, NETTING, CASH_FARE, CASH_ON_DELIVERY})
 
-# By person; only accounts whose balance is not 0.
-OpenAccounts = dict[str, types_pb.AccountBalance]
+COURIER_CASH, CLIENT_CASH = types_pb.ACCOUNT_COURIER_CASH, types_pb.ACCOUNT_CLIENT_CASH
+PERSON_PAYS, PLATFORM_PAYS = types_pb.PAYMENT_DIRECTION_PERSON_PAYS, types_pb.PAYMENT_DIRECTION_PLATFORM_PAYS
+# The account against which an operator can net each account.
+NETS_AGAINST = {COURIER_CASH: COURIER, COURIER: COURIER_CASH, CLIENT_CASH: CLIENT, CLIENT: CLIENT_CASH}
+
+# By person and account; only balances that are not 0.
+OpenAccounts = dict[str, dict[types_pb.Account, types_pb.AccountBalance]]
+
+
+def changes_of(postings: types_pb.Postings) -> Counter[tuple[str, types_pb.Account]]:
+    """Return the changes of balances by person and account. Transfers always count, and legs if they are on account."""
+    changes: Counter[tuple[str, types_pb.Account]] = Counter()
+    for entry in (*(postings.legs if postings.on_account else ()), *postings.transfers):
+        if entry.holder_id:
+            changes[entry.holder_id, entry.account] += entry.minor_units
+    return changes
 
 
 def post(accounts: OpenAccounts, postings: types_pb.Postings, time: Timestamp) -> None:
-    """Add the postings of an event to the balances. Transfers always count, and legs count if they are on account."""
+    """Add the postings of an event to the balances."""
     if not postings.on_account and not postings.transfers:
         return
-    entries = [*(postings.legs if postings.on_account else ()), *postings.transfers]
-    changes: Counter[str] = Counter()
-    for entry in (entry for entry in entries if entry.holder_id):
-        changes[entry.holder_id] += entry.minor_units
-        if entry.holder_id not in accounts:
-            accounts[entry.holder_id] = types_pb.AccountBalance(
-                person_id=entry.holder_id,
-                account=entry.account,
-                balance=types_pb.Money(currency_code=postings.currency_code),
-                open_time=time,
+    for (person_id, account), change in changes_of(postings).items():
+        own = accounts.setdefault(person_id, {})
+        if account not in own:
+            own[account] = types_pb.AccountBalance(
+                person_id=person_id, account=account, balance={"currency_code": postings.currency_code}, open_time=time
             )
-    for person_id, change in changes.items():
-        balance = accounts[person_id].balance
+        balance = own[account].balance
         balance.minor_units = saturated(balance.minor_units + change)
         if not balance.minor_units:
+            del own[account]
+        if not own:
             del accounts[person_id]
 
 
-def settlement(account: types_pb.AccountBalance, amount: int, reference: str, *, release: bool) -> types_pb.Postings:
-    """Return the postings that bring a balance closer to 0 by ``amount``. ``release``: nobody has paid it."""
-    change, line = -amount if account.balance.minor_units > 0 else amount, WRITE_OFF if release else SETTLEMENT
-    postings = types_pb.Postings(currency_code=account.balance.currency_code)
-    add = postings.transfers.add
-    add(account=account.account, holder_id=account.person_id, minor_units=change, line=line, rule=reference)
-    add(account=PLATFORM, minor_units=-change, line=line)
-    return postings
+def accounts_of(accounts: OpenAccounts, person_id: str) -> list[types_pb.AccountBalance]:
+    """Return a person's open accounts, in the order of the contract."""
+    return [one for _, one in sorted(accounts.get(person_id, {}).items())]
 
 
-def balance_text(account: types_pb.AccountBalance) -> str:
-    """Return the words that follow a person's name: "owes $5.00", "is owed $5.00" or "owes nothing"."""
-    amount = account.balance.minor_units
-    text = money.text(abs(amount), account.balance.currency_code)
-    return f"is owed {text}" if amount > 0 else f"owes {text if amount else 'nothing'}"
+def balances_of(accounts: OpenAccounts, person_id: str) -> Counter[types_pb.Account]:
+    """Return a person's balances by account."""
+    return Counter({one.account: one.balance.minor_units for one in accounts_of(accounts, person_id)})
+
+
+def balance_text(person: types_pb.PersonBalance, owes: str = "owes", is_owed: str = "is owed") -> str:
+    """Return the words that follow a person's name, such as "owes $5.00 (client account)" or "owes nothing"."""
+    texts = (
+        f"{is_owed if one.balance.minor_units > 0 else owes} "
+        f"{money.text(abs(one.balance.minor_units), one.balance.currency_code)} "
+        f"({choice_text(types_pb.Account, one.account)} account)"
+        for one in person.accounts
+    )
+    return " and ".join(texts) or f"{owes} nothing"

@@ -10,7 +10,7 @@ from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, paid_for
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import why_of
-from dispatcher.money.accounts import SETTLEMENT, WRITE_OFF, OpenAccounts, post
+from dispatcher.money.accounts import SETTLEMENT, OpenAccounts, balances_of, changes_of, post
 from dispatcher.money.ledger import WORKERS, balance
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
@@ -34,7 +34,8 @@ class LedgerCheck:
     what was offered, each with waiting at the pickup and the pay guarantee of the job. The courier gets all of a tip
     and of an expense. Refunds never exceed what the client has paid for the job.
     So does a returned job. Another failed one charges at most its fare.
-    A settlement has a reference. Unless it is for one month, it never exceeds the open balance.
+    A settlement has a reference. Unless it is for one month, it never exceeds the balance of its account.
+    A reversal is the opposite of an entry that is not reversed yet.
     Held money counts as paid, and a review releases no more than was held.
 
     ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
@@ -55,6 +56,8 @@ class LedgerCheck:
     _pays: dict[str, int] = field(default_factory=dict)
     # By job: what its client has paid, less refunds.
     _charged: dict[str, int] = field(default_factory=dict)
+    # By sequence: what each payment, write-off and netting has changed, unless it is reversed.
+    _entries: dict[int, Counter[tuple[str, types_pb.Account]]] = field(default_factory=dict)
     _settled: set[str] = field(default_factory=set)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
@@ -66,8 +69,9 @@ class LedgerCheck:
         postings = getattr(body, "postings", None)
         violations = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
         violations += [*self._check_refund(body), *self._check_held(body)]
+        if name == "operator_acted" and body.intervention.person_id:
+            violations += self._check_entry(event.sequence, body)
         if postings is not None:
-            violations += self._check_settlements(postings, event.operator_acted.intervention.HasField("settled_month"))
             post(self.balances, postings, event.time)
         for violation in violations:
             yield f"event {event.sequence} ({name}): {violation}"
@@ -104,13 +108,19 @@ class LedgerCheck:
         if returned and self._charged[job_id] < 0:
             yield f"the refunds of job {job_id} exceed what its client has paid by {-self._charged[job_id]}"
 
-    def _check_settlements(self, postings: types_pb.Postings, is_of_month: bool) -> Iterator[str]:
-        for one in postings.transfers:
-            if not one.holder_id or one.line not in (SETTLEMENT, WRITE_OFF):
-                continue
-            before = self.balances.get(one.holder_id, types_pb.AccountBalance()).balance.minor_units
-            # Other months can offset the one that is settled.
-            if not min(before, 0) <= -one.minor_units <= max(before, 0) and not is_of_month:
+    def _check_entry(self, sequence: int, body: events_pb.OperatorActed) -> Iterator[str]:
+        """Check a payment, a write-off, a netting or a reversal."""
+        about, transfers, changes = body.intervention, body.postings.transfers, changes_of(body.postings)
+        if about.reversed_sequence:
+            if self._entries.pop(about.reversed_sequence, None) != {key: -change for key, change in changes.items()}:
+                yield f"the reversal is not the opposite of entry {about.reversed_sequence}, or not its first one"
+            return
+        self._entries[sequence] = changes
+        # Other months can offset what is settled, and so can a netting in the same entry.
+        is_offset = about.HasField("settled_month") or len({one.line for one in transfers}) > 1
+        for one in (one for one in transfers if one.holder_id):
+            before = balances_of(self.balances, one.holder_id)[one.account]
+            if not min(before, 0) <= -one.minor_units <= max(before, 0) and not is_offset:
                 yield f"the settlement of {one.minor_units} does not fit the balance {before} of {one.holder_id}"
             if one.line == SETTLEMENT and not one.rule:
                 yield f"the settlement of {one.holder_id} has no reference"

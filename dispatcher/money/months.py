@@ -1,6 +1,6 @@
 """Months of the market's time zone, and what the postings of an event add to each person's month.
 
-Amounts are minor units, with the signs of gig.v1.MonthAmounts: a client owes an amount above 0, and others are owed it.
+Amounts are minor units, with the signs of gig.v1.MonthAmounts.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ _AMOUNT_OF_LINE = {
     accounts.CASH_ON_DELIVERY: "cash_on_delivery",
     accounts.SETTLEMENT: "payments",
     accounts.WRITE_OFF: "write_offs",
+    accounts.NETTING: "netted",
 }
 _TOTAL = AMOUNTS[: AMOUNTS.index("total")]
 
@@ -51,12 +52,12 @@ def month_of(name: str, zone: tzinfo, now_us: int) -> Month:
 
 
 def sign_of(account: types_pb.Account) -> int:
-    """Return the factor between the amounts of a month and the balance of an account, for a role."""
-    return -1 if account == CLIENT else 1
+    """Return the factor between the amounts of a month and the balance of an account."""
+    return -1 if account in (CLIENT, accounts.COURIER_CASH) else 1
 
 
 def amounts_of(postings: types_pb.Postings) -> dict[tuple[str, types_pb.Account], Counter[str]]:
-    """Return the amounts of an event's postings by person and role. ``open`` is the change of the person's balance."""
+    """Return the amounts of an event's postings by person and account. ``open`` is the change of the balance."""
     people: dict[tuple[str, types_pb.Account], Counter[str]] = defaultdict(Counter)
     for posting in (*postings.legs, *postings.transfers):
         if posting.holder_id:
@@ -68,7 +69,7 @@ def amounts_of(postings: types_pb.Postings) -> dict[tuple[str, types_pb.Account]
                 amounts["held"] -= amount
     for (_, account), amounts in people.items():
         amounts["total"] = sum(amounts[name] for name in _TOTAL)
-        amounts["open"] = amounts["total"] + amounts["payments"] + amounts["write_offs"]
+        amounts["open"] = amounts["total"] + amounts["payments"] + amounts["write_offs"] + amounts["netted"]
         if account == CLIENT:  # the postings of an event concern at most one client
             amounts["tax"] = sum(leg.minor_units for leg in postings.legs if leg.account == TAX)
     return people

@@ -112,14 +112,16 @@ class AsyncOperatorClient(AsyncClient):
         part_minor_units: int = 0,
         *,
         release: bool = False,
+        net: bool = False,
         request_id: str = "",
     ) -> None:
         """Mark up to 500 periods of ``month()`` as settled. None is settled if one of them has changed since.
 
         ``part_minor_units``: settle only this much of each. ``release``: write the amounts off instead.
+        ``net``: set each off against the person's other account instead, cash against pay or fares.
         """
         request = months_pb.SettleMonthRequest(
-            request_id=request_id, reason=reason, month=month, reference=reference, release=release
+            request_id=request_id, reason=reason, month=month, reference=reference, release=release, net=net
         )
         for period in periods:
             request.periods.add(

@@ -38,6 +38,8 @@ _ACTIONS = complete(
         transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_("{operator} ended the pause of a zone."),
         transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("{operator} recorded a payment."),
         transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("{operator} wrote a balance off."),
+        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} netted two accounts."),
+        transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("{operator} reversed an entry."),
         transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("{operator} set the limits of a client."),
         transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("{operator} set the tariff of a client."),
     },

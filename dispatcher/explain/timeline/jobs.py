@@ -9,7 +9,7 @@ from dispatcher.core.formatting import duration_text
 from dispatcher.core.times import micros
 from dispatcher.explain import sentences
 from dispatcher.explain.narrator import Narrator, capitalised
-from dispatcher.explain.sentences import joined
+from dispatcher.explain.sentences import ACCOUNTS, joined
 from dispatcher.languages import N_, quantities
 from dispatcher.languages.quantities import estimated_trip, line_name
 from dispatcher.languages.reasons import sentence_of
@@ -25,6 +25,7 @@ from dispatcher.market.job_model.stops import (
     stop_of,
 )
 from dispatcher.market.shared.plausibility import flag_sentence
+from dispatcher.money.accounts import COURIER_CASH
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
@@ -63,11 +64,12 @@ def payments(postings: types_pb.Postings, words: Narrator) -> str:
             amounts[leg.holder_id, roles[leg.account]] += leg.minor_units
     texts = [f"{words.payment(words.named(*who), amount, currency)}." for who, amount in amounts.items() if amount]
     for one in postings.transfers:
-        if one.holder_id:
-            who = words.named(one.holder_id, roles.get(one.account, "client"))
+        if one.account in ACCOUNTS:
+            who = words.named(one.holder_id, "courier" if one.account in (COURIER, COURIER_CASH) else "client")
             kind = f"{words.gettext(line_name(one.line))} {one.rule}".rstrip()
             message = N_("The balance of {who} changes by {amount}: {kind}.")
             texts.append(words.gettext(message, who=who, amount=words.money(one.minor_units, currency), kind=kind))
+            texts.append(words.gettext(ACCOUNTS[one.account]))
     return joined(*map(capitalised, texts))
 
 

@@ -1,6 +1,6 @@
 -- Sum the entries of the month $2, which lasts from $3 to $4, for the people $5, or for everybody if there are none.
--- $6 is the detail: 0 a row for each role, 1 for each period, 2 for each job of a period and each event without a job.
--- The page begins after the role $7 and the place $8.
+-- $6 is the detail: 0 a row for each account, 1 for each period, 2 for each job of a period and each other event.
+-- The page begins after the account $7 and the place $8.
 WITH entries AS (
     -- Two branches, so that the plan for some people uses their index.
     SELECT * FROM account_entry WHERE cardinality($5::text[]) = 0
@@ -14,11 +14,11 @@ WITH entries AS (
         CASE WHEN $6 > 1 AND job_id = '' THEN sequence ELSE 0 END AS event,
         min(sequence * 256 + line) AS place, min(sequence) AS first_sequence, max(sequence) AS last_sequence,
         min(time) AS time, max(settle_time) AS settle_time, max(reference) AS reference,
-        count(DISTINCT nullif(job_id, '')) AS jobs,
+        count(DISTINCT nullif(job_id, '')) AS jobs, bool_or(reversed) AS reversed,
         sum(work) AS work, sum(cancellations) AS cancellations, sum(guarantees) AS guarantees, sum(tips) AS tips,
         sum(expenses) AS expenses, sum(adjustments) AS adjustments, sum(refunds) AS refunds,
         sum(cash_fares) AS cash_fares, sum(cash_on_delivery) AS cash_on_delivery, sum(paid_at_once) AS paid_at_once,
-        sum(total) AS total, sum(payments) AS payments, sum(write_offs) AS write_offs,
+        sum(total) AS total, sum(payments) AS payments, sum(write_offs) AS write_offs, sum(netted) AS netted,
         sum(CASE WHEN settle_sequence = 0 THEN open ELSE 0 END) AS open, sum(tax) AS tax, sum(held) AS held
     FROM entries
     WHERE market_id = $1 AND (month = $2 OR (month = '' AND time >= $3 AND time < $4)) AND account >= $7::bigint

@@ -1,10 +1,10 @@
--- The event $2 has recorded a payment that names no month. If such payments now cover exactly the person's oldest open
--- entries, or all of them, mark these entries and the payments as settled. $5 is the role of clients.
+-- The event $2 has recorded a payment, write-off or netting that names no month. If such entries now cover exactly the
+-- oldest open amounts of the person $4 in the account $5, or all of them, mark both as settled.
 WITH entries AS (
     SELECT
-        sequence, line, CASE WHEN account = $5 THEN -open ELSE open END AS amount,
-        month = '' AND payments + write_offs <> 0 AS is_payment
-    FROM account_entry WHERE market_id = $1 AND person_id = $4 AND settle_sequence = 0 AND sequence <= $2
+        sequence, line, open AS amount,
+        reversed OR (month = '' AND (payments, write_offs, netted) <> (0, 0, 0)) AS is_payment
+    FROM account_entry WHERE market_id = $1 AND person_id = $4 AND account = $5 AND settle_sequence = 0 AND sequence <= $2
 ), covered AS (
     SELECT max(sequence) AS last_sequence
     FROM (SELECT sequence, sum(amount) OVER (ORDER BY sequence) AS balance FROM entries WHERE NOT is_payment) AS sums

@@ -126,11 +126,11 @@ def _messages_about(state: MarketState, person: str, touched: Touched) -> Iterat
         state.advice,
         state.admissions,
         state.found,
-        state.balances,
         state.postponed_erasures,
     ):
         if person in by_person:
             yield by_person[person]
+    yield from state.balances.get(person, {}).values()
     yield from state.client_tariffs.get(person, ())
     yield from state.adjustments.values()
     if person in state.couriers:

@@ -24,6 +24,7 @@ from dispatcher.market.state.rounds import Exclusion
 from dispatcher.market.state.series import SeriesBook
 from dispatcher.market.travel import plans
 from dispatcher.money import surge
+from dispatcher.money.accounts import accounts_of
 from dispatcher.money.surge import field_of
 from geo.zones.geojson import zones_of_log
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -145,7 +146,7 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
         saved.client_tariffs.extend(state.client_tariffs[client_id])
     saved.admissions.extend(state.admissions.values())
     saved.adjustments.extend(state.adjustments.values())
-    saved.balances.extend(state.balances[person_id] for person_id in sorted(state.balances))
+    saved.balances.extend(one for person_id in sorted(state.balances) for one in accounts_of(state.balances, person_id))
     saved.postponed_erasures.extend(row for _, row in sorted(state.postponed_erasures.items()))
     for pseudonym, (events, at_us) in state.erasures.items():
         saved.erasures.add(pseudonym=pseudonym, events=events, time=timestamp(at_us))
@@ -292,7 +293,8 @@ def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
         state.client_tariffs.setdefault(tariff.client_id, []).append(tariff)
     state.admissions = {admission.courier_id: admission for admission in saved.admissions}
     state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
-    state.balances = {row.person_id: row for row in saved.balances}
+    for balance in saved.balances:
+        state.balances.setdefault(balance.person_id, {})[balance.account] = balance
     state.postponed_erasures = {row.person_id: row for row in saved.postponed_erasures}
     state.erasures = OrderedDict((row.pseudonym, (row.events, micros(row.time))) for row in saved.erasures)
 

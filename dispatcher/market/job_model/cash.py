@@ -10,8 +10,8 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.market.job_model.orders import field_of
 from dispatcher.market.job_model.schedule import ranked
 from dispatcher.market.job_model.stops import LAST, dropoff_of, is_returning, stop_of
-from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
-from dispatcher.money.ledger import CLIENT, COURIER
+from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY, CLIENT_CASH, COURIER_CASH
+from dispatcher.money.ledger import CLIENT
 from dispatcher.money.tariffs import saturated
 from dispatcher.policy.defaults import most_cash
 from gig.v1 import events_pb2 as events_pb
@@ -92,8 +92,8 @@ def take_cash(job: job_pb.Job, report: events_pb.StopReport, booked: int = 0) ->
     taken.due_minor_units = report.cash.due_minor_units
     if report.courier_id == job.courier_id:  # an erasure finds the job only by its present courier
         taken.reason = report.cash.reason
-    for line, part in ((CASH_ON_DELIVERY, amount - fare), (CASH_FARE, fare)):
+    for line, account, part in ((CASH_ON_DELIVERY, CLIENT_CASH, amount - fare), (CASH_FARE, CLIENT, fare)):
         if part:
-            postings.transfers.add(account=COURIER, holder_id=report.courier_id, minor_units=-part, line=line)
-            postings.transfers.add(account=CLIENT, holder_id=job.client_id, minor_units=part, line=line)
+            postings.transfers.add(account=COURIER_CASH, holder_id=report.courier_id, minor_units=-part, line=line)
+            postings.transfers.add(account=account, holder_id=job.client_id, minor_units=part, line=line)
     return postings

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
-from dispatcher.core.times import timestamp
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.shared.interventions import record
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import accounts
+from dispatcher.money.ledger import COURIER, PLATFORM
 from dispatcher.money.months import month_of, sign_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -59,25 +62,32 @@ def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_p
     return policy.payments.on_account
 
 
+# --- Payments, write-offs, netting and reversals
+
+# By a request's ``release`` and ``net``: the kind of intervention, and the kind of its lines.
+_KINDS = {
+    (False, False): (pb.INTERVENTION_KIND_SETTLE_ACCOUNT, accounts.SETTLEMENT),
+    (True, False): (pb.INTERVENTION_KIND_RELEASE_ACCOUNT, accounts.WRITE_OFF),
+    (False, True): (pb.INTERVENTION_KIND_NET_ACCOUNTS, accounts.NETTING),
+}
+
+
 @decides(SettleAccountRequest)
 def settle_account(state: MarketState, request: SettleAccountRequest, context: Context) -> str:
-    """Record that all or part of a balance is paid, or release it without a payment. Return the id of the decision."""
-    person_id, reference = request.person_id, request.reference.strip()
-    account = state.balances.get(person_id)
-    if account is None:
-        raise WrongState("NOTHING_TO_SETTLE", f"{person_id!r} has no open account", person_id=person_id)
-    if not reference and not request.release:
-        raise InvalidField("reference", "is required: name the payment, invoice or receipt", "REFERENCE_REQUIRED")
-    return _record_settlement(context, request, account, reference, "minor_units", request.minor_units)
+    """Record a payment, a write-off or a netting in one account. Return the id of the decision."""
+    balances = accounts.balances_of(state.balances, request.person_id)
+    if not balances:
+        raise WrongState("NOTHING_TO_SETTLE", f"{request.person_id!r} has no open account", person_id=request.person_id)
+    return _record_entry(context, request, balances, state.policy.currency_code, "minor_units")
 
 
 @decides(commands.SettleMonth)
 def settle_month(state: MarketState, request: commands.SettleMonth, context: Context) -> str:
     """Settle the periods that an operator has seen, except those that are settled already."""
-    month, currency = month_of(request.asked.month, state.time_zone, context.now_us), state.policy.currency_code
-    open_periods = dict(request.open_periods)
-    for number, shown in enumerate(request.asked.periods):
-        found = open_periods.pop((shown.person_id, shown.account), None)
+    asked, open_periods = request.asked, dict(request.open_periods)
+    month, currency = month_of(asked.month, state.time_zone, context.now_us), state.policy.currency_code
+    for number, shown in enumerate(asked.periods):
+        found = open_periods.pop((shown.person_id, shown.account), None) if shown.open_minor_units else None
         if found is None or found.first_sequence > shown.last_sequence:
             continue
         if (found.minor_units, found.last_sequence) != (shown.open_minor_units, shown.last_sequence):
@@ -86,41 +96,112 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
                 f"{money.text(found.minor_units, currency)} is open now. Read the month again, and settle it then"
             )
             raise WrongState("MONTH_CHANGED", text, person_id=shown.person_id)
-        if not found.minor_units:
-            continue
-        balance = types_pb.Money(minor_units=sign_of(shown.account) * found.minor_units, currency_code=currency)
+        periods, other = {shown.account: found}, accounts.NETS_AGAINST.get(shown.account, PLATFORM)
+        if asked.net and (shown.person_id, other) in open_periods:
+            periods[other] = open_periods.pop((shown.person_id, other))
+        entry = SettleAccountRequest(
+            operator_id=asked.operator_id,
+            reason=asked.reason,
+            person_id=shown.person_id,
+            account=shown.account,
+            direction=_direction_for(sign_of(shown.account) * shown.open_minor_units),
+            minor_units=shown.part_minor_units or abs(shown.open_minor_units),
+            reference=asked.reference.strip() or month.name,
+            release=asked.release,
+            net=asked.net,
+        )
         settled = months_pb.SettledMonth(
             month=month.name,
             start_time=timestamp(month.start_us),
             end_time=timestamp(month.end_us),
-            last_sequence=found.last_sequence if shown.part_minor_units in (0, abs(found.minor_units)) else 0,
+            last_sequence=max(one.last_sequence for one in periods.values()),
         )
-        account = types_pb.AccountBalance(person_id=shown.person_id, account=shown.account, balance=balance)
-        reference, field = request.asked.reference.strip() or month.name, f"periods[{number}].part_minor_units"
-        _record_settlement(context, request.asked, account, reference, field, shown.part_minor_units, settled)
+        balances = Counter({account: sign_of(account) * one.minor_units for account, one in periods.items()})
+        _record_entry(context, entry, balances, currency, f"periods[{number}].part_minor_units", settled)
     return ""
 
 
-def _record_settlement(
+def _record_entry(
     drafts: Drafts,
-    request: SettleAccountRequest | months_pb.SettleMonthRequest,
-    account: types_pb.AccountBalance,
-    reference: str,
-    field: str,
-    part: int,
+    entry: SettleAccountRequest,
+    balances: Counter[types_pb.Account],
+    currency: str,
+    amount_field: str,
     month: months_pb.SettledMonth | None = None,
 ) -> str:
-    """Draft the settlement of a ``part`` of a balance, or of all for 0. ``field``: the part's name in the request."""
-    left = abs(account.balance.minor_units)
-    if part > left:
-        text = f"must be at most {left} ({money.text(left, account.balance.currency_code)}): no more is open"
-        raise InvalidField(field, text, "SETTLEMENT_TOO_HIGH")
+    """Draft an entry if the person's open ``balances`` cover it. ``amount_field``: the amount's name in the request."""
+    if entry.release and entry.net:
+        raise InvalidField("net", "cannot be combined with release: choose one")
+    kind, line = _KINDS[entry.release, entry.net]
+    for field in ("account", "direction", "minor_units"):
+        if not getattr(entry, field):
+            raise InvalidField(field, f"is required. {_open_text(balances, currency)}")
+    if line == accounts.SETTLEMENT and not entry.reference.strip():
+        raise InvalidField("reference", "is required: name the payment, invoice or receipt", "REFERENCE_REQUIRED")
+    sign = 1 if entry.direction == accounts.PERSON_PAYS else -1
+    most, other = -sign * balances[entry.account], types_pb.Posting(account=PLATFORM)
+    if entry.net:
+        other = types_pb.Posting(account=accounts.NETS_AGAINST.get(entry.account), holder_id=entry.person_id)
+        most = min(most, sign * balances[other.account])
+    if most <= 0:
+        field = "account" if not balances[entry.account] else "net" if entry.net else "direction"
+        raise InvalidField(field, f"fits no open amount. {_open_text(balances, currency)}", "NOTHING_OPEN")
+    if entry.minor_units > most:
+        text = f"must be at most {most} ({money.text(most, currency)}): no more is open"
+        raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
+    own = types_pb.Posting(
+        account=entry.account,
+        holder_id=entry.person_id,
+        minor_units=sign * entry.minor_units,
+        line=line,
+        rule=entry.reference.strip(),
+    )
+    other.minor_units, other.line = -own.minor_units, line
     return record(
         drafts,
-        pb.INTERVENTION_KIND_RELEASE_ACCOUNT if request.release else pb.INTERVENTION_KIND_SETTLE_ACCOUNT,
-        request,
-        accounts.settlement(account, part or left, reference, release=request.release),
-        person_id=account.person_id,
-        courier_id=account.person_id if account.account == types_pb.ACCOUNT_COURIER else "",
+        kind,
+        entry,
+        types_pb.Postings(currency_code=currency, transfers=[own, other]),
+        person_id=entry.person_id,
+        courier_id=entry.person_id if entry.account in (COURIER, accounts.COURIER_CASH) else "",
+        account=entry.account,
+        direction=entry.direction,
         settled_month=month,
+    )
+
+
+def _direction_for(balance: int) -> types_pb.PaymentDirection:
+    """Return who has to pay a balance."""
+    return accounts.PLATFORM_PAYS if balance > 0 else accounts.PERSON_PAYS
+
+
+def _open_text(balances: Counter[types_pb.Account], currency: str) -> str:
+    """List open accounts for an error, with the values of the requests that settle them."""
+    return "Open accounts: " + "; ".join(
+        f"{types_pb.Account.Name(account)}, {types_pb.PaymentDirection.Name(_direction_for(balance))}, "
+        f"{abs(balance)} ({money.text(abs(balance), currency)})"
+        for account, balance in balances.items()
+    )
+
+
+@decides(commands.ReverseEntry)
+def reverse_entry(state: MarketState, request: commands.ReverseEntry, context: Context) -> str:
+    """Record the opposite of a payment, write-off or netting, in the month of that entry."""
+    asked, entry = request.asked, request.entry
+    if entry is None:
+        text = f"entry {asked.sequence} is reversed already, or is no payment, write-off or netting of this person"
+        raise WrongState("NOT_REVERSIBLE", text, person_id=asked.person_id)
+    about, postings = entry.operator_acted.intervention, copied(entry.operator_acted.postings)
+    for transfer in postings.transfers:
+        transfer.minor_units = -transfer.minor_units
+    return record(
+        context,
+        pb.INTERVENTION_KIND_REVERSE_ENTRY,
+        asked,
+        postings,
+        person_id=about.person_id,
+        courier_id=about.courier_id,
+        account=about.account,
+        reversed_sequence=entry.sequence,
+        settled_month={"month": month_of(about.settled_month.month, state.time_zone, micros(entry.time)).name},
     )

@@ -9,7 +9,6 @@ from collections.abc import Collection, Mapping
 
 import numpy as np
 
-from dispatcher.core import money
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import micros
 from dispatcher.market.engine.market import Market
@@ -20,6 +19,8 @@ from dispatcher.market.shared.client_limits import limits_holder, limits_of, ope
 from dispatcher.market.state import couriers as courier_state
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.standing import Account
+from dispatcher.money.accounts import accounts_of, balance_text
+from dispatcher.money.tariffs import saturated
 from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.units import Ints
 from gig.v1 import access_service_pb2 as access_pb
@@ -241,23 +242,22 @@ def check_not_reviewed(market: Market, person_id: str) -> None:
 # --- Balances
 
 
-def open_accounts(market: Market) -> Mapping[str, types_pb.AccountBalance]:
-    """Return the accounts whose balance is not 0, by person."""
+def open_accounts(market: Market) -> Mapping[str, Mapping[types_pb.Account, types_pb.AccountBalance]]:
+    """Return the accounts whose balance is not 0, by person and account."""
     return market.state.balances
 
 
-def balance(market: Market, person_id: str) -> types_pb.AccountBalance:
+def balance(market: Market, person_id: str) -> types_pb.PersonBalance:
     """Return a copy of what a person owes or is owed, with their postponed erasure. An unknown person owes nothing."""
     state = market.state
-    found = types_pb.AccountBalance(person_id=person_id, balance={"currency_code": state.policy.currency_code})
-    if person_id in state.balances:
-        found.CopyFrom(state.balances[person_id])
+    found = types_pb.PersonBalance(person_id=person_id, accounts=accounts_of(state.balances, person_id))
+    found.balance.currency_code = state.policy.currency_code
+    found.balance.minor_units = saturated(sum(one.balance.minor_units for one in found.accounts))
     if (postponed := state.postponed_erasures.get(person_id)) is not None:
-        amount = found.balance.minor_units
-        owed = f"you {'are owed' if amount > 0 else 'owe'} {money.text(abs(amount), found.balance.currency_code)}"
+        owed = balance_text(found, "owe", "are owed")
         reason = (
-            f"Your data is erased once an operator has settled or released your account: {owed}."
-            if amount
+            f"Your data is erased once an operator has settled or released your account: you {owed}."
+            if found.accounts
             else "Nothing is due. Your data is erased once no shift, job, series, review or held money concerns you."
         )
         found.postponed_erasure.CopyFrom(

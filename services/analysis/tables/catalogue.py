@@ -206,7 +206,7 @@ LEDGER_ENTRIES = Table(
         Column("entry", Type.INTEGER, "Number of the entry in the event: 1, 2, ..."),
         _TIME,
         Column("event", Type.TEXT, "Kind of the event, such as job_completed."),
-        Column("account", Type.TEXT, "client, courier, reviewer, platform or tax."),
+        Column("account", Type.TEXT, "client, courier, reviewer, platform, tax, courier_cash or client_cash."),
         Column("holder_id", Type.TEXT, "The person who holds the account.", person=True),
         Column("line", Type.TEXT, "What the amount is for: base, tip, tax, settlement and others."),
         Column("minor_units", Type.INTEGER, "What the account gets, in the smallest unit; negative if it pays."),

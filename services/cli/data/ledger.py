@@ -39,7 +39,7 @@ async def check(settings: Settings, source: options.LogFile = None, as_json: opt
         counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
         counts["refunded"] = ledger.refunded
         counts["held"] = ledger.held.total()
-        counts["open_accounts"] = len(ledger.balances)
+        counts["open_accounts"] = sum(map(len, ledger.balances.values()))
         counts["owed_to_people"], counts["owed_by_people"] = _owed(ledger)
         print(json.dumps(counts | sums | {"faults": len(violations), "first_faults": violations[:MAX_LISTED]}))
     else:
@@ -52,7 +52,7 @@ async def check(settings: Settings, source: options.LogFile = None, as_json: opt
 
 def _owed(ledger: LedgerCheck) -> tuple[int, int]:
     """Return what the platform owes to people and what they owe to it, in minor units."""
-    balances = [account.balance.minor_units for account in ledger.balances.values()]
+    balances = [account.balance.minor_units for own in ledger.balances.values() for account in own.values()]
     return sum(amount for amount in balances if amount > 0), -sum(amount for amount in balances if amount < 0)
 
 

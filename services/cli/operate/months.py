@@ -8,15 +8,18 @@ import sys
 from collections.abc import Sequence
 from datetime import tzinfo
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 from rich.table import Column, Table
 
 from dispatcher.core import money
-from dispatcher.core.formatting import choice_text, plural
+from dispatcher.core.formatting import plural
+from dispatcher.core.messages import value_name
+from dispatcher.money.accounts import NETS_AGAINST
 from gig.v1 import months_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import ReverseEntryRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
@@ -37,12 +40,19 @@ Month = Annotated[
     str, typer.Argument(metavar="MONTH", help="Such as 2027-01.", show_default="this month", callback=_checked)
 ]
 Person = Annotated[str, typer.Option(help="Id of a client or courier.", show_default="everybody")]
+_TITLES = {
+    types_pb.ACCOUNT_CLIENT: "fares that clients owe",
+    types_pb.ACCOUNT_COURIER: "pay that couriers are owed",
+    types_pb.ACCOUNT_REVIEWER: "pay that reviewers are owed",
+    types_pb.ACCOUNT_COURIER_CASH: "cash that couriers hold",
+    types_pb.ACCOUNT_CLIENT_CASH: "cash that you hold for clients",
+}
 
 
 @month_app.command()
 @with_server
 def show(server: RunningServer, month: Month = "", person: Person = "", as_json: options.Json = False) -> None:
-    """Show what each client owes, and what each courier is owed."""
+    """Show the fares, the pay and the cash of each person."""
     with server.client() as client:
         found, zone = client.month(month, person), client.time_zone()
     if as_json:
@@ -86,6 +96,12 @@ def settle(
     server: RunningServer,
     month: Month = "",
     person: Person = "",
+    account: Annotated[
+        Literal["client", "courier", "reviewer", "courier_cash", "client_cash"] | None,
+        typer.Option(
+            help="Only client, courier, reviewer, courier_cash or client_cash.", metavar="NAME", show_default="all"
+        ),
+    ] = None,
     amount: Annotated[
         str | None, typer.Option(help="Only this part, such as 12.50. Needs --person.", show_default="all that is open")
     ] = None,
@@ -93,6 +109,7 @@ def settle(
         str, typer.Option(help="The number of the payment or invoice. Write no names.", show_default="the month")
     ] = "",
     write_off: Annotated[bool, typer.Option("--write-off", help="Nobody pays the amounts.")] = False,
+    net: Annotated[bool, typer.Option("--net", help="Only set cash off against pay or fares.")] = False,
     reason: Reason = "End of the month",
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
 ) -> None:
@@ -100,31 +117,64 @@ def settle(
     with server.client() as client:
         found, zone = client.month(month, person), client.time_zone()
     periods = [one for one in found.periods if one.amounts.open]
+    if net:
+        periods = _to_net(periods, account)
+    elif account:
+        periods = [one for one in periods if value_name(types_pb.Account, one.account) == account]
     if not periods:
-        typer.echo(f"Nothing is open in {found.month}.")
+        typer.echo(f"Nothing {'can be netted' if net else 'is open'} in {found.month}.")
         return
     part = 0 if amount is None else minor_units("--amount", amount, found.currency_code)
     if part and not (person and len(periods) == 1 and 0 < part <= abs(periods[0].amounts.open)):
-        fail("--amount: needs --person with one open period, and must lie between 0 and what is open", USAGE)
-    for account in dict.fromkeys(one.account for one in periods):
-        _print_periods(found, account, [one for one in periods if one.account == account], zone)
+        fail("--amount: needs --person, and --account if several are open. It is at most what is open", USAGE)
+    for shown in dict.fromkeys(one.account for one in periods):
+        _print_periods(found, shown, [one for one in periods if one.account == shown], zone)
     what = money.text(part, found.currency_code) if part else plural(len(periods), "period")
-    outcome = "written off" if write_off else "settled"
+    outcome = "written off" if write_off else "netted" if net else "settled"
     if not yes:
         typer.confirm(f"Mark {what} as {outcome}?", abort=True)
     with server.client() as client:
         for start in range(0, len(periods), MAX_IDS):
             chosen = periods[start : start + MAX_IDS]
-            client.settle_month(found.month, chosen, reason, reference, part, release=write_off)
+            client.settle_month(found.month, chosen, reason, reference, part, release=write_off, net=net)
     typer.echo(f"Marked {what} of {found.month} as {outcome}.")
+
+
+def _to_net(periods: Sequence[pb.Period], account: str | None) -> list[pb.Period]:
+    """Return the smaller period of each pair with opposite balances. ``account``: only pairs with this one."""
+    by_account = {(one.person_id, one.account): one for one in periods}
+    return [
+        min(cash, other, key=lambda one: abs(one.amounts.open))
+        for cash in periods
+        if cash.account in (types_pb.ACCOUNT_COURIER_CASH, types_pb.ACCOUNT_CLIENT_CASH)
+        and (other := by_account.get((cash.person_id, NETS_AGAINST[cash.account])))
+        and cash.amounts.open * other.amounts.open > 0
+        and account in (None, *(value_name(types_pb.Account, one.account) for one in (cash, other)))
+    ]
+
+
+@month_app.command()
+@with_server
+def reverse(
+    server: RunningServer,
+    person: Annotated[str, typer.Argument(metavar="PERSON", help="Id of a client or courier.")],
+    entry: Annotated[
+        int, typer.Argument(metavar="ENTRY", min=1, max=2**63 - 1, help="As in `gig month export --by-job`.")
+    ],
+    reason: Reason,
+) -> None:
+    """Reverse a wrong payment, write-off or netting. What it has settled is open again."""
+    with server.client() as client:
+        client.call(ReverseEntryRequest(person_id=person, sequence=entry, reason=reason))
+    typer.echo(f"Reversed entry {entry}.")
 
 
 def _print_periods(
     month: pb.GetMonthResponse, account: types_pb.Account, periods: Sequence[pb.Period], zone: tzinfo
 ) -> None:
-    """Print the periods of one role."""
+    """Print the periods of one account."""
     is_client = account == types_pb.ACCOUNT_CLIENT
-    title = f"{month.month}: what {choice_text(types_pb.Account, account)}s {'owe' if is_client else 'are owed'}"
+    title = f"{month.month}: {_TITLES[account]}"
     # The column of amounts that never went on account is left out if it is empty.
     at_once = ["paid at once"] if any(one.amounts.paid_at_once for one in periods) else []
     headers = ("jobs", *at_once, "total", "tax in it" if is_client else "held", "open")

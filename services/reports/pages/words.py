@@ -76,7 +76,7 @@ PAY_LINES = complete(
     },
     _names(types_pb.PriceLineKind),
     "words for pay lines in reports",
-    without={"tax", "expense", "refund", "settlement", "write_off", "cash_fare", "cash_on_delivery"},
+    without={"tax", "expense", "refund", "settlement", "write_off", "netting", "cash_fare", "cash_on_delivery"},
 )
 FILTERS = complete(
     {

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import csv
 import io
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from datetime import tzinfo
 from decimal import Decimal
 
@@ -14,12 +15,13 @@ import asyncpg
 from dispatcher.core import commands, money
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import value_name
-from dispatcher.log.account_entries import Detail, amounts_in, sums
+from dispatcher.log.account_entries import Detail, amounts_in, reversible_entry, sums
 from dispatcher.market import queries
 from dispatcher.money.months import AMOUNTS, Month, month_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.operations_service_pb2 import ReverseEntryRequest, ReverseEntryResponse
 from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
@@ -34,7 +36,7 @@ async def get_month(served: ServedMarket, request: pb.GetMonthRequest) -> pb.Get
     """Return a page of a month's periods. The first page has the totals."""
     month, now_us = _month(served, request.month), served.clock.now()
     rows, token = await _page(served, month, request, Detail.PERIODS, request.page_size)
-    totals = [] if request.page_token else (await _page(served, month, request, Detail.ROLES))[0]
+    totals = [] if request.page_token else (await _page(served, month, request, Detail.ACCOUNTS))[0]
     return pb.GetMonthResponse(
         month=month.name,
         currency_code=queries.policy(served.market).currency_code,
@@ -87,7 +89,7 @@ def _period(served: ServedMarket, row: asyncpg.Record) -> pb.Period:
 def _line(served: ServedMarket, row: asyncpg.Record) -> pb.MonthLine:
     job = job_pb.Job.FromString(row["job"] or b"")
     # A courier sees the client's reference only while they do the job.
-    of_job = job.reference if row["account"] == types_pb.ACCOUNT_CLIENT else ""
+    of_job = job.reference if row["account"] in (types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_CLIENT_CASH) else ""
     return pb.MonthLine(
         person_id=row["person_id"],
         display_name=queries.profile(served.market, row["person_id"]).display_name,
@@ -97,6 +99,8 @@ def _line(served: ServedMarket, row: asyncpg.Record) -> pb.MonthLine:
         job_number=job.number,
         reference=of_job or row["reference"],
         time=row["time"],
+        entry_sequence=row["event"] if row["payments"] or row["write_offs"] or row["netted"] else 0,
+        reversed=row["reversed"],
         settle_sequence=row["settle_sequence"],
     )
 
@@ -126,11 +130,21 @@ def _csv(
     writer = csv.writer(file, delimiter=";" if request.decimal_comma else ",")
     if not request.page_token:
         file.write("\N{BYTE ORDER MARK}")  # without it, Excel does not read UTF-8
-        details = ("date", "job_number", "reference", "job_id") if request.by_job else ("since", "jobs", "settled_on")
-        writer.writerow(("month", "role", "person_id", "name", *details, "settlement", "currency", *AMOUNTS))
+        details = (
+            ("date", "job_number", "reference", "job_id", "entry")
+            if request.by_job
+            else ("since", "jobs", "settled_on")
+        )
+        writer.writerow(("month", "account", "person_id", "name", *details, "settlement", "currency", *AMOUNTS))
     for one in records:
         if isinstance(one, pb.MonthLine):
-            about = [one.time.ToDatetime(zone).date(), one.job_number or "", _text(one.reference), _text(one.job_id)]
+            about = [
+                one.time.ToDatetime(zone).date(),
+                one.job_number or "",
+                _text(one.reference),
+                _text(one.job_id),
+                one.entry_sequence or "",
+            ]
         else:
             settled_on = one.settle_time.ToDatetime(zone).date() if one.settle_sequence else ""
             about = [one.start_time.ToDatetime(zone).date(), one.jobs, settled_on]
@@ -157,9 +171,8 @@ async def settle(served: ServedMarket, call: Call[pb.SettleMonthRequest]) -> pb.
     request, month = call.request, _month(served, call.request.month)
     people = [period.person_id for period in request.periods]
     call.report(*people)
-    async with served.settlements:
-        await served.read(lambda _market: None)  # a cancelled call may have left a settlement that is not durable yet
-        rows = await sums(await served.current_tables(), served.market_id, month, people, Detail.PERIODS)
+    async with _settling(served) as tables:
+        rows = await sums(tables, served.market_id, month, people, Detail.PERIODS)
         command = Command(
             commands.SettleMonth(
                 operator_id=request.operator_id,
@@ -175,3 +188,23 @@ async def settle(served: ServedMarket, call: Call[pb.SettleMonthRequest]) -> pb.
             identity=identity_of(call),
         )
         return await served.submit(command, lambda _market: pb.SettleMonthResponse())
+
+
+async def reverse(served: ServedMarket, call: Call[ReverseEntryRequest]) -> ReverseEntryResponse:
+    """Reverse an entry, unless the tables show that it is reversed already."""
+    request = call.request
+    call.report(request.person_id)
+    async with _settling(served) as tables:
+        entry = await reversible_entry(tables, served.market_id, request.person_id, request.sequence)
+        reversal = commands.ReverseEntry(operator_id=request.operator_id, asked=request, entry=entry)
+        return await served.submit(
+            Command(reversal, identity=identity_of(call)), lambda _market: ReverseEntryResponse()
+        )
+
+
+@asynccontextmanager
+async def _settling(served: ServedMarket) -> AsyncIterator[asyncpg.Pool]:
+    """Yield tables that have all settlements so far, and let no other call add one."""
+    async with served.settlements:
+        await served.read(lambda _market: None)  # a cancelled call may have left a settlement that is not durable yet
+        yield await served.current_tables()

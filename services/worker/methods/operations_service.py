@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from google.protobuf.message import Message
 
 from dispatcher.core.errors import NotFound
+from dispatcher.core.ids import pack
 from dispatcher.core.times import micros
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
@@ -73,13 +74,16 @@ class OperationsService:
     ) -> operations_pb.ListOpenAccountsResponse:
         def listed(market: Market) -> operations_pb.ListOpenAccountsResponse:
             page, token = page_by_time(
-                queries.open_accounts(market).values(),
-                lambda account: (micros(account.open_time), account.person_id),
+                (account for own in queries.open_accounts(market).values() for account in own.values()),
+                lambda account: (micros(account.open_time), pack((account.person_id, str(account.account))).hex()),
                 call.request.page_size,
                 call.request.page_token,
             )
-            accounts = [queries.balance(market, account.person_id) for account in page]
-            return operations_pb.ListOpenAccountsResponse(accounts=accounts, next_page_token=token)
+            response = operations_pb.ListOpenAccountsResponse(accounts=page, next_page_token=token)
+            for account in response.accounts:
+                if account.person_id in queries.postponed_erasures(market):
+                    account.postponed_erasure.CopyFrom(queries.balance(market, account.person_id).postponed_erasure)
+            return response
 
         return await self._served.read(listed)
 
@@ -89,6 +93,9 @@ class OperationsService:
 
     async def settle_month(self, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
         return await months.settle(self._served, call)
+
+    async def reverse_entry(self, call: Call[operations_pb.ReverseEntryRequest]) -> Message:
+        return await months.reverse(self._served, call)
 
     async def get_client_tariff(
         self, call: Call[operations_pb.GetClientTariffRequest]

@@ -89,7 +89,7 @@ class PayService:
         )
         return pb.GetAccountResponse(account=account, transfers=map(statement_line, transfers))
 
-    async def _balance(self, person_id: str) -> types_pb.AccountBalance:
+    async def _balance(self, person_id: str) -> types_pb.PersonBalance:
         return await self._served.read(lambda market: queries.balance(market, person_id))
 
     async def get_month(self, call: Call[months_pb.GetMonthRequest]) -> months_pb.GetMonthResponse:

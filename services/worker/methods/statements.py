@@ -116,6 +116,7 @@ def statement_line(line: PayLine) -> pb.StatementLine:
         kind=types_pb.PriceLineKind.Name(line.kind),
         minor_units=line.minor_units,
         sequence=line.sequence,
+        account=types_pb.Account.Name(line.account),
         rule=line.rule,
         why=Reason.FromString(line.why),
     )
@@ -132,6 +133,7 @@ def tip_line(event: events_pb.Event) -> pb.StatementLine:
         kind=types_pb.PriceLineKind.Name(leg.line),
         minor_units=leg.minor_units,
         sequence=event.sequence,
+        account=leg.account,
         why=leg.why,
         time=event.time,
     )

@@ -47,7 +47,7 @@ RECORDS: Mapping[str, Record] = {
     "Courier": Record("courier_id", lambda served, courier_id: served.positions.courier_view(courier_id)),
     "Admission": Record("courier_id", lambda served, courier_id: queries.find_admission(served.market, courier_id)),
     "Profile": Record("person_id", lambda served, person_id: queries.profile(served.market, person_id)),
-    "AccountBalance": Record("person_id", lambda served, person_id: queries.balance(served.market, person_id)),
+    "PersonBalance": Record("person_id", lambda served, person_id: queries.balance(served.market, person_id)),
     "ClientTariff": Record("client_id", lambda served, client_id: queries.client_tariff(served.market, client_id)),
     "ClientLimitStatus": Record("client_id", lambda served, one: queries.client_limit_status(served.market, one)),
     "IntakePause": Record("zone", lambda served, zone: queries.pause_of(served.market, zone)),

@@ -201,6 +201,7 @@ async def _pay(pool: asyncpg.Pool, market_id: str, person_id: str, *, transfers:
             "time": _moment(row["time"]),
             "job_id": row["job_id"],
             "review_id": row["review_id"],
+            "account": types_pb.Account.Name(row["account"]),
             "kind": types_pb.PriceLineKind.Name(row["kind"]),
             "minor_units": row["minor_units"],
             "currency_code": row["currency_code"],

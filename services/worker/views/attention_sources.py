@@ -177,7 +177,7 @@ def postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
         deadline = f"{'is' if due_us > now_us else 'was'} {moment_text(due_us, queries.time_zone(market))}"
         next_step = (
             "Settle or release the account at the desk, and the erasure follows."
-            if account.balance.minor_units
+            if account.accounts
             else "The erasure follows once no shift, job, series, review or held money concerns the person."
         )
         yield pb.AttentionItem(

@@ -15,6 +15,7 @@ from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_NO_ONE, NAMES_PE
 from dispatcher.languages.reasons import with_sentences
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
 from dispatcher.market import Market, queries
+from dispatcher.money.accounts import CLIENT_CASH, PLATFORM_PAYS
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -101,7 +102,17 @@ def test_the_reference_of_a_payment_is_in_no_export_without_names() -> None:
     bench.online()
     bench.serve("job", client_id="ann", collect_minor_units=900)
     bench.do(
-        Command(SettleAccountRequest(operator_id="olu", reason="paid", person_id="ann", reference="Invoice to Ann"))
+        Command(
+            SettleAccountRequest(
+                operator_id="olu",
+                reason="paid",
+                person_id="ann",
+                account=CLIENT_CASH,
+                direction=PLATFORM_PAYS,
+                minor_units=1,
+                reference="Invoice to Ann",
+            )
+        )
     )
     assert b"Invoice to Ann" in bench.log[-1].SerializeToString()
     assert b"Invoice to Ann" not in Pseudonyms(bytes(16)).rewrite(copied(bench.log[-1])).SerializeToString()

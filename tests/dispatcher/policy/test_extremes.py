@@ -274,6 +274,7 @@ def statement_of(bench: Bench) -> pay_pb.GetStatementResponse:
             body.postings.currency_code,
             leg.rule,
             leg.why.SerializeToString(),
+            leg.account,
         )
         for event in bench.log
         if "postings" in (body := getattr(event, event.WhichOneof("body"))).DESCRIPTOR.fields_by_name

@@ -5,12 +5,15 @@ from __future__ import annotations
 from datetime import timedelta
 
 from dispatcher import policy
+from dispatcher.money.accounts import CLIENT_CASH, COURIER_CASH
+from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, SettleAccountRequest
+from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
 from gig.v1.pay_service_pb2 import GetStatementRequest
 from services.client import AsyncOperatorClient, AsyncRiderClient
+from tests.support.accounts import payment_of
 from tests.support.hand_market import hand_market
 from tests.support.signing import WALLET
 from tests.support.steps import export
@@ -37,20 +40,25 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
             await bo.report(job_id, step)
         bo.cut()
         money = (await olu.job(job_id)).money
-        listed = {
-            one.person_id: one.balance.minor_units for one in (await olu.call(ListOpenAccountsRequest())).accounts
+        first = await olu.call(ListOpenAccountsRequest(page_size=1))
+        rest = await olu.call(ListOpenAccountsRequest(page_token=first.next_page_token))
+        listed = {(one.person_id, one.account): one for one in (*first.accounts, *rest.accounts)}
+        assert {key: one.balance.minor_units for key, one in listed.items()} == {
+            ("shop", CLIENT): -money.fare_minor_units,
+            ("shop", CLIENT_CASH): 100,
+            ("bo", COURIER): money.pay_minor_units,
+            ("bo", COURIER_CASH): -100,
         }
-        assert listed == {"shop": 100 - money.fare_minor_units, "bo": money.pay_minor_units - 100}
 
         before = await olu.call(GetStatementRequest(worker_id="bo"))
-        assert before.account.balance.minor_units == listed["bo"]
-        await olu.call(SettleAccountRequest(person_id="bo", reference="PAYOUT-7", reason="weekly payout"))
+        assert before.account.accounts == [listed["bo", COURIER], listed["bo", COURIER_CASH]]
+        await olu.call(payment_of(listed["bo", COURIER], reference="PAYOUT-7"))
         after = await olu.call(GetStatementRequest(worker_id="bo"))
         assert (after.total, after.lines, after.tasks) == (before.total, before.lines, before.tasks)
         cash, payout = after.transfers
-        assert (cash.job_id, cash.minor_units) == (job_id, -100)
-        assert (payout.kind, payout.minor_units) == (types_pb2.PRICE_LINE_KIND_SETTLEMENT, -listed["bo"])
-        assert after.account.balance.minor_units == 0
+        assert (cash.job_id, cash.account, cash.minor_units) == (job_id, COURIER_CASH, -100)
+        assert (payout.kind, payout.minor_units) == (types_pb2.PRICE_LINE_KIND_SETTLEMENT, -money.pay_minor_units)
+        assert after.account.accounts == [listed["bo", COURIER_CASH]]
         files = await export(market.transparency, "courier", "bo")
         assert [row["rule"] for row in files["transfers"]] == ["", "PAYOUT-7"]
         assert sum(row["minor_units"] for row in files["pay"]) == money.pay_minor_units
@@ -61,9 +69,10 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         assert (await shop.account()).account.postponed_erasure == postponed
         (item,) = await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE)
         assert item.sentence.startswith("Person shop has asked for erasure, and owes $")
-        payment = SettleAccountRequest(request_id="paid", person_id="shop", reference="INV-1", reason="bank transfer")
+        await olu.call(payment_of(listed["shop", CLIENT_CASH]))
+        payment = payment_of(listed["shop", CLIENT], request_id="paid", reference="INV-1")
         await olu.call(payment)
-        assert [line.rule for line in (await shop.account()).transfers] == ["", "INV-1"]
+        assert [line.rule for line in (await shop.account()).transfers] == ["", "T-1", "INV-1"]
         assert (await shop.erase_my_data()).pseudonym
         assert await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
         await olu.call(payment)  # a repeated call

@@ -6,119 +6,31 @@ import asyncio
 import csv
 import io
 from collections import Counter
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
-from datetime import datetime
+from contextlib import suppress
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import pytest
 from hypothesis import HealthCheck, example, given
 from hypothesis import strategies as st
 
-from dispatcher import policy
-from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.events import WITH_POSTINGS
-from dispatcher.core.times import SECOND
 from dispatcher.market import queries
+from dispatcher.money.accounts import COURIER_CASH
 from dispatcher.money.ledger import CLIENT, COURIER, REVIEWER
 from dispatcher.money.ledger_check import check_ledger
-from dispatcher.money.months import AMOUNTS
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2, months_pb2
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from dispatcher.money.months import AMOUNTS, sign_of
+from gig.v1 import months_pb2
 from gig.v1.months_pb2 import ListMonthLinesRequest
-from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, SettleAccountRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
-from services.client import AsyncOperatorClient, AsyncRiderClient, CallError
+from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, ReverseEntryRequest
+from services.client import AsyncRiderClient, CallError
 from services.worker.methods import months
+from tests.services.served.coop import MONTHS, OLU, ZONE, Coop
 from tests.services.served.test_held_money import decide
 from tests.sizes import costly
-from tests.support.broken import HandClock
-from tests.support.hand_market import HandMarket, hand_market
-from tests.support.kit import HERE, intervention, spec
+from tests.support.accounts import payment_of
+from tests.support.kit import intervention
 from tests.support.signing import WALLET
-from tests.support.stream import go_online
-
-# In Berlin, the clocks go back on the last day of October 2027, and forward on 26 March 2028.
-ZONE = ZoneInfo("Europe/Berlin")
-MONTHS = ("2027-10", "2027-11", "2027-12", "2028-01", "2028-02", "2028-03", "2028-04")
-OLU = {"operator_id": "olu", "reason": "agreed"}
-
-
-@dataclass
-class Coop:
-    """A market with the courier Bo and the operator Olu."""
-
-    market: HandMarket
-    olu: AsyncOperatorClient
-    jobs: list[tuple[str, str]] = field(default_factory=list)
-
-    async def do(self, command: Command) -> None:
-        await self.market.host.served.submit(command, lambda _market: None)
-
-    async def serve(self, client_id: str = "shop", end: str = "COMPLETED", **more: Any) -> str:
-        """Let Bo do one job in a shift of its own. ``end``: a step, or CANCELLED, or EXPENSE before the completion."""
-        job_id = f"job-{len(self.jobs) + 1}"
-        self.jobs.append((job_id, client_id))
-        await self.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE))))
-        await self.do(Command(PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
-        await self.market.round()
-        offer_id = queries.job(self.market.host.served.market, job_id).offer_id
-        answer = courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        await self.do(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
-        await self.report(job_id, "ARRIVED" if end == "CANCELLED" else "PICKED_UP")
-        self.market.clock.wait(400)
-        if end == "EXPENSE":
-            toll = job_pb2.EXPENSE_KIND_TOLL
-            await self.do(Command(AddExpenseRequest(courier_id="bo", job_id=job_id, kind=toll, minor_units=250)))
-        if end == "CANCELLED":
-            await self.do(Command(CancelJobRequest(job_id=job_id, client_id=client_id)))
-        else:
-            await self.report(job_id, "COMPLETED" if end == "EXPENSE" else end)
-        await self.do(Command(GoOfflineRequest(courier_id="bo")))
-        return job_id
-
-    async def report(self, job_id: str, step: str) -> None:
-        progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-        await self.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
-
-    async def tip(self, job_id: str, client_id: str = "shop") -> None:
-        await self.do(Command(AddTipRequest(client_id=client_id, job_id=job_id, minor_units=300)))
-
-    async def go_to(self, month: str, seconds: float = 0) -> None:
-        """Let time pass until some seconds after the start of a month, unless it is later already."""
-        start = datetime.fromisoformat(f"{month}-01").replace(tzinfo=ZONE).timestamp()
-        await self.market.pass_(max(start + seconds - self.market.clock.now() / SECOND, 0))
-
-    async def settle(self, month: str, person_id: str = "", **more: Any) -> None:
-        if periods := (await self.olu.month(month, person_id)).periods:
-            await self.olu.settle_month(month, periods, "end of the month", **more)
-
-    async def open_amounts(self, month: str) -> list[tuple[str, int]]:
-        return [(one.person_id, one.amounts.open) for one in (await self.olu.month(month)).periods]
-
-
-@pytest.fixture
-def coop(pool, postgres, tmp_path_factory):
-    @asynccontextmanager
-    async def opened(*changes: str, market_id: str = "") -> AsyncIterator[Coop]:
-        lines = f'time_zone = "{ZONE.key}"', "payments.on_account = true", "reviews.second_opinion_basis_points = 0"
-        chosen, clock = policy.load("plain"), HandClock()
-        for line in (*lines, *changes):
-            chosen = policy.changed(chosen, line)
-        clock.at_us = int(datetime(2027, 10, 30, 12, tzinfo=ZONE).timestamp()) * SECOND
-        async with (
-            hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen, market_id, clock) as market,
-            AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as olu,
-        ):
-            yield Coop(market, olu)
-
-    return opened
-
 
 # --- Generated months
 
@@ -150,8 +62,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
         case ("release",) if queries.reviews(coop.market.host.served.market):
             await decide(coop.market, f"ria-{number}", "OVERTURNED")
         case ("erase",) if not queries.reviews(coop.market.host.served.market):
-            with suppress(CallError):
-                await coop.olu.call(SettleAccountRequest(person_id=client_id, reference="INV-9", reason="leaves"))
+            await coop.pay(client_id)
             target, token = f"127.0.0.1:{coop.market.port}", WALLET.token("client", client_id)
             async with AsyncRiderClient(target, client_id, token) as client:
                 await client.erase_my_data()
@@ -161,9 +72,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
             month = MONTHS[max(MONTHS.index((await coop.olu.month()).month) - back, 0)]
             await coop.settle(month, person_id, part_minor_units=part, release=release)
         case "account", person_id, part:
-            await coop.olu.call(
-                SettleAccountRequest(person_id=person_id, reference="T-1", reason="paid", minor_units=part)
-            )
+            await coop.pay(person_id, part)
 
 
 def earned(amounts: months_pb2.MonthAmounts) -> int:
@@ -215,21 +124,27 @@ async def test_months_equal_the_ledger_and_settled_periods_never_change(coop, on
         if (kind := event.WhichOneof("body")) in WITH_POSTINGS:
             for leg in (leg for leg in getattr(event, kind).postings.legs if leg.holder_id):
                 legs[f"{event.time.ToDatetime(ZONE):%Y-%m}", leg.holder_id, leg.account] += leg.minor_units
-    balances: Counter[str] = Counter()
+    balances: Counter[tuple[str, int]] = Counter()
     for month, response in found.items():
         for period in response.periods:
             sign, key = (
-                -1 if period.account == CLIENT else 1,
+                sign_of(period.account),
                 (period.person_id, period.account, period.settle_sequence),
             )
             legs[month, period.person_id, period.account] -= sign * earned(period.amounts)
-            balances[period.person_id] += sign * period.amounts.open
+            balances[period.person_id, period.account] += sign * period.amounts.open
             own = [one.amounts for one in lines[month] if (one.person_id, one.account, one.settle_sequence) == key]
             assert {name: sum(getattr(one, name) for one in own) for name in AMOUNTS} == {
                 name: getattr(period.amounts, name) for name in AMOUNTS
             }
     assert not any(legs.values())
-    assert balances == Counter({name: one.balance.minor_units for name, one in ledger.balances.items()})
+    assert balances == Counter(
+        {
+            (name, account): one.balance.minor_units
+            for name, own in ledger.balances.items()
+            for account, one in own.items()
+        }
+    )
     totals = [total for response in found.values() for total in response.totals]
     by_role = [
         sum(earned(one.amounts) for one in totals if one.account == role) for role in (CLIENT, COURIER, REVIEWER)
@@ -287,16 +202,44 @@ async def test_payments_without_a_month_settle_the_oldest_amounts_that_they_cove
         october = (await here.olu.job(await here.serve())).money.fare_minor_units
         await here.go_to("2027-11")
         november = (await here.olu.job(await here.serve())).money.fare_minor_units
-        await here.olu.call(
-            SettleAccountRequest(person_id="shop", reference="INV-1", reason="a first part", minor_units=100)
-        )
-        await here.olu.call(
-            SettleAccountRequest(
-                person_id="shop", reference="INV-1", reason="the rest", minor_units=0 if is_whole else october - 100
-            )
-        )
+        await here.pay("shop", 100)
+        await here.pay("shop", 0 if is_whole else october - 100)
         left = [(await here.olu.month(month, "shop")).totals[0].amounts.open for month in MONTHS[:2]]
         assert left == [0, 0 if is_whole else november]
+
+
+@pytest.mark.parametrize("kind", ["payment", "release", "net", "without a month"])
+async def test_an_entry_is_reversed_once_and_its_month_is_open_again(coop, kind) -> None:
+    async with coop() as here:
+        await here.serve(collect_minor_units=100)
+        await here.go_to("2027-11")
+        before, (_, cash) = await here.open_amounts("2027-10"), (await here.olu.month("2027-10", "bo")).periods
+        if kind == "without a month":
+            await here.olu.call(payment_of(queries.open_accounts(here.market.host.market)["bo"][COURIER_CASH]))
+        else:
+            await here.olu.settle_month("2027-10", [cash], "paid", release=kind == "release", net=kind == "net")
+        pay, cash = (await here.olu.month("2027-10", "bo")).periods
+        assert (pay.settle_sequence, pay.amounts.netted, cash.amounts.open) == (0, -100 * (kind == "net"), 0)
+        await here.go_to("2027-12")
+
+        async def reverse(sequence: int, person_id: str = "bo", request_id: str = "") -> None:
+            await here.olu.call(
+                ReverseEntryRequest(
+                    request_id=request_id, person_id=person_id, sequence=sequence, reason="a typing error"
+                )
+            )
+
+        with pytest.raises(CallError, match="of this person"):
+            await reverse(cash.settle_sequence, "shop")
+        for _ in range(2):
+            await reverse(cash.settle_sequence, request_id="repeated")
+        for sequence in (1, cash.settle_sequence, here.market.host.market.sequence):
+            with pytest.raises(CallError, match="is reversed already, or is no payment"):
+                await reverse(sequence)
+        assert (await here.open_amounts("2027-10"), await settled_periods(here)) == (before, set())
+        assert {amount for month in MONTHS[1:3] for _, amount in await here.open_amounts(month)} <= {0}
+        await here.pay("bo")
+        assert all(one.settle_sequence for one in (await here.olu.month("2027-10", "bo")).periods)
 
 
 async def test_a_database_of_an_earlier_version_gets_its_months_from_the_log(coop, pool) -> None:
@@ -337,7 +280,7 @@ async def test_a_file_of_several_pages_has_each_job_once_and_no_formula(
         content = await here.olu.export_month(by_job=True, decimal_comma=decimal_comma)
     assert content.startswith(b"\xef\xbb\xbfmonth")
     rows = list(csv.DictReader(io.StringIO(content.decode("utf-8-sig")), delimiter=separator))
-    assert [(row["role"], row["job_id"]) for row in rows] == [
+    assert [(row["account"], row["job_id"]) for row in rows] == [
         (role, job.job_id) for role in ("client", "courier") for job in jobs
     ]
     assert [row["reference"] for row in rows[:3]] == ["'=1+1", "'@SUM(A1);\" '-2,'+3", "Müller-17"]

@@ -75,10 +75,10 @@ async def exported(desk: Page, name: str) -> list[dict[str, str]]:
 
 
 def cents(rows: list[dict[str, str]], column: str) -> Counter[str]:
-    """Return the sum of a column by role."""
+    """Return the sum of a column by account."""
     sums = Counter[str]()
     for row in rows:
-        sums[row["role"]] += int(Decimal(row[column]) * 100)
+        sums[row["account"]] += int(Decimal(row[column]) * 100)
     return sums
 
 
@@ -92,15 +92,16 @@ async def settle_month(desk: Page, folder: MarketFolder) -> None:
     ledger, work, left = await ledger_of(folder), cents(people, "work"), cents(people, "open")
     assert (work["client"], work["courier"]) == (-ledger["accounts"]["client"], ledger["accounts"]["courier"])
     assert cents(people, "tax")["client"] == ledger["accounts"]["tax"] > 0
-    assert cents(people, "cash_on_delivery")["courier"] == -2 * CASH * 100
-    assert left["courier"] - left["client"] == ledger["owed_to_people"] - ledger["owed_by_people"]
+    assert cents(people, "cash_on_delivery")["courier_cash"] == 2 * CASH * 100
+    assert left["courier"] + left["client_cash"] == ledger["owed_to_people"]
+    assert left["client"] + left["courier_cash"] == ledger["owed_by_people"]
     assert cents(jobs, "total") == cents(people, "total")
-    assert sorted(row["name"] for row in people) == ["Bakery", "First courier", "Second courier"]
-    assert [row["reference"][:2] for row in jobs if row["role"] == "client"] == ["B-", "B-"]
+    assert sorted({row["name"] for row in people}) == ["Bakery", "First courier", "Second courier"]
+    assert [row["reference"][:2] for row in jobs if row["account"] == "client"] == ["B-", "B-"]
     await expect(desk.locator("#month .figures")).to_contain_text(f"€{work['client'] / 100:.2f}")
     await press(desk, "Mark all as settled")
     await press(desk, "Confirm")
-    await expect(desk.locator("#month").get_by_text(re.compile(r"^settled \d"))).to_have_count(3)
+    await expect(desk.locator("#month").get_by_text(re.compile(r"^settled \d"))).to_have_count(len(people))
     ledger = await ledger_of(folder)
     assert (ledger["open_accounts"], ledger["faults"]) == (0, 0)
 

@@ -13,7 +13,7 @@ from gig.v1.people_service_pb2 import SetProfileRequest
 from services.client import AsyncOperatorClient
 from tests.support.browser import check_accessible
 from tests.system.pages.conftest import PATIENCE
-from tests.system.pages.desk import POLICY, running_desk
+from tests.system.pages.desk import POLICY, act, confirm, running_desk
 
 HERE = (20.0, 30.0)
 
@@ -78,3 +78,44 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
 
         await page.get_by_role("button", name="Previous month").click()
         await expect(page.locator("#month")).to_contain_text("There are no amounts in this month.")
+
+
+async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser: Browser, tmp_path: Path) -> None:
+    (tmp_path / "accounts.toml").write_text(f"{POLICY}[payments]\non_account = true\n", "utf-8")
+    async with (
+        running_desk("--policy", str(tmp_path / "accounts.toml")) as desk,
+        await browser.new_context() as context,
+    ):
+        context.set_default_timeout(PATIENCE)
+        page, bo = await context.new_page(), await desk.courier("bo", HERE)
+        job, offer = await desk.job("bakery", HERE, collect_minor_units=3500), await bo.offer()
+        await bo.accept(offer.offer_id)
+        for step in ("PICKED_UP", "COMPLETED"):
+            await bo.report(job.job_id, step)
+        pay = offer.pay.minor_units / 100
+
+        await desk.open(page, "?courier=bo")
+        form = await act(page, "Cash handed in")
+        await expect(form.get_by_label("Amount")).to_have_value("35.00")
+        await form.get_by_label("Amount").fill("34.00")
+        await confirm(form)
+        await expect(page.locator("#subject")).to_contain_text("owes $1.00")
+
+        await page.get_by_role("link", name="Month").click()
+        await page.get_by_role("button", name="Net against pay").click()
+        earned, held = (
+            page.get_by_role("table", name=title) for title in ("Couriers are owed", "Cash that couriers hold")
+        )
+        await expect(earned.locator("tbody .open")).to_have_text(f"${pay - 1:.2f}")
+        await expect(held.locator(".badge")).to_contain_text("settled")
+        await held.get_by_role("button", name="bo").click()
+        await page.get_by_role("row", name="Cash box").get_by_role("button", name="Reverse").click()
+        await page.get_by_role("dialog").get_by_label("Reason").fill("it was another courier")
+        await check_accessible(page)
+        await page.get_by_role("button", name="Confirm").click()
+        await expect(held.locator("tbody .open")).to_have_text("$34.00")
+
+        await page.goto(f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
+        await expect(page.locator("#account")).to_have_text(
+            f"Pay: you are owed ${pay - 1:.2f}. You hold $34.00 in cash to hand in."
+        )

@@ -157,6 +157,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
             f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", **more)
             for name, kind, more in (
                 ("SettleAccount", operations_pb.SettleAccountRequest, {"person_id": "x"}),
+                ("ReverseEntry", operations_pb.ReverseEntryRequest, {"person_id": "x", "sequence": 1}),
                 ("SettleMonth", months_pb.SettleMonthRequest, {"month": "2027-01", "periods": [PERIOD]}),
                 ("SetClientTariff", operations_pb.SetClientTariffRequest, {"client_id": "x"}),
                 ("AdmitCourier", operations_pb.AdmitCourierRequest, {"courier_id": "x"}),

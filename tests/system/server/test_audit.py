@@ -31,6 +31,7 @@ from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
 from services.cli.main import app
+from tests.support.accounts import payment_of
 from tests.support.kit import PNG, spec
 from tests.support.signing import caller
 from tests.support.steps import export
@@ -125,7 +126,7 @@ AUDITED = sorted((path, role) for path, rule in RULES.items() for role in ROLES 
 
 
 @pytest.fixture(scope="module")
-async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, str]]:
+async def dealings(jobs, couriers, oversight, pay, operations) -> AsyncIterator[dict[str, str]]:
     """Prepare a courier with a job, another job with a photo, a waiting job and a review."""
     at_, far, elsewhere = (35.0, 150.0), (37.0, 150.0), (39.0, 150.0)
     bo = CourierClient(couriers, "audited-bo")
@@ -149,6 +150,10 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     for step in ("PICKED_UP", "COMPLETED"):
         await gus.report(cash, step)
     gus.cut()
+    account = pay_pb.GetAccountRequest(person_id="audited-gus")
+    (held,) = (await pay.GetAccount(account, metadata=caller("courier", "audited-gus"))).account.accounts
+    await operations.SettleAccount(payment_of(held, 1, request_id="wrong"))
+    entry = (await pay.GetAccount(account, metadata=caller("courier", "audited-gus"))).transfers[-1].sequence
     hal = CourierClient(couriers, "audited-hal")
     await hal.online((47.0, 150.0))
     aboard = (await jobs.PlaceJob(place_request("audited-cy", (47.0, 150.0), 4))).job.job_id
@@ -163,7 +168,7 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy", "audited-io")]
     for one in free:
         await one.online((41.0, 150.0))
-    found = {"job": job, "seen": seen, "cash": cash, "aboard": aboard, "waiting": waiting.job_id}
+    found = {"job": job, "seen": seen, "cash": cash, "aboard": aboard, "waiting": waiting.job_id, "entry": str(entry)}
     yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id, "meal": meal, "offer": offer}
     for one in (*free, hal):
         one.cut()
@@ -209,8 +214,15 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
     return {
         "AdmitCourier": {"courier_id": "audited-fy"},
         "Intervene": {"kind": "INTERVENTION_KIND_CANCEL_JOB", "job_ids": [dealings["job"]], "preview": True},
+        "ReverseEntry": {"person_id": "audited-gus", "sequence": dealings["entry"]},
         "SetClientLimits": {"client_id": "audited-ann", "limits": {"open_jobs": 500}},
-        "SettleAccount": {"person_id": "audited-gus", "reference": "R-1", "minor_units": 1},
+        "SettleAccount": {
+            "person_id": "audited-gus",
+            "reference": "R-1",
+            "minor_units": 1,
+            "account": "ACCOUNT_COURIER_CASH",
+            "direction": "PAYMENT_DIRECTION_PERSON_PAYS",
+        },
         "SetClientTariff": {"client_id": "audited-ann"},
         "SettleMonth": {
             "month": "2001-01",
@@ -253,7 +265,7 @@ async def request_for(
         caused = {"request_id": f"audit-{reader}", "operator_id": reader, "reason": "an accident"}
         # A preview describes what would happen to people whom it does not name.
         about = {"audited-ann", "audited-bo"} if path == "OperationsService/Intervene" else set()
-        about |= {"audited-gus"} if path == "OperationsService/SettleMonth" else set()
+        about |= {"audited-gus"} if path.endswith(("/SettleMonth", "/ReverseEntry")) else set()
         return ParseDict(caused | intervention_on(path, dealings), request), about
     if path.startswith("AccessService/"):
         guest: dict[str, Any] = {"person_id": "audited-guest"}

@@ -23,6 +23,7 @@ from dispatcher.log.store import LogReader, open_pool
 from dispatcher.log.upgrading import in_present_form
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import key_of, keys_of
+from dispatcher.money.accounts import CLIENT_CASH, COURIER_CASH
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
@@ -241,6 +242,17 @@ async def test_open_jobs_keep_their_codes_and_links_and_end_with_the_money_of_th
     ledger, _ = check_ledger(events)
     assert {"workers": ledger.workers, "accounts": ledger.accounts} == RECORDED["ledger"]
     assert await checked(dsn) == (len(events), 0)
+
+
+@with_open_jobs
+async def test_open_balances_are_carried_into_the_accounts_for_cash(old, postgres) -> None:
+    carried = {"again": (COURIER_CASH, -200), "handed": (COURIER_CASH, -100), "ann": (CLIENT_CASH, 300)}
+    async with serving(postgres, database_url=old[0]) as server, signed_channel(server.target) as channel:
+        for person_id, (account, amount) in carried.items():
+            request = pay_pb.GetAccountRequest(person_id=person_id)
+            found = await pay_rpc.PayServiceStub(channel).GetAccount(request, metadata=caller("operator", "olu"))
+            assert [(one.account, one.balance.minor_units) for one in found.account.accounts] == [(account, amount)]
+            assert {line.account for line in found.transfers} == {account}
 
 
 @with_open_jobs

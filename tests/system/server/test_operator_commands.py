@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import csv
 import json
 from functools import partial
 from typing import Any
@@ -131,11 +132,29 @@ async def test_open_accounts_are_listed_settled_and_released(server, jobs, conne
     accounts = (await call(server, "OperationsService/ListOpenAccounts", page_size=500))["accounts"]
     assert [one["balance"]["minor_units"] for one in accounts if one["person_id"] == name] == ["9000"]
     settle = partial(call, server, "OperationsService/SettleAccount", reason="asked for")
+    hand_in = partial(settle, account="ACCOUNT_COURIER_CASH", direction="PAYMENT_DIRECTION_PERSON_PAYS")
+    pay_out = partial(settle, account="ACCOUNT_CLIENT_CASH", direction="PAYMENT_DIRECTION_PLATFORM_PAYS")
     with pytest.raises(RuntimeError, match=r"minor_units: must be at most 9000 \(\$90.00\): no more is open"):
-        await settle(person_id=bo.courier_id, minor_units=9100, reference="R-1")
-    settled = await settle(person_id=bo.courier_id, minor_units=4000, reference="R-1")
+        await hand_in(person_id=bo.courier_id, minor_units=9100, reference="R-1")
+    settled = await hand_in(person_id=bo.courier_id, minor_units=4000, reference="R-1")
     assert settled["account"]["balance"]["minor_units"] == "-5000"
-    assert "minor_units" not in (await settle(person_id=name, release=True))["account"]["balance"]
+    assert "minor_units" not in (await pay_out(person_id=name, minor_units=9000, release=True))["account"]["balance"]
+
+
+async def test_cash_is_netted_against_pay_and_the_entry_is_reversed(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    job = (await jobs.PlaceJob(place_request(name, island, pays_cash=True))).job
+    await bo.accept((await bo.offer()).offer_id)
+    for step in ("PICKED_UP", "COMPLETED"):
+        await bo.report(job.job_id, step)
+    settle = partial(run, server, "month", "settle", "--person", bo.courier_id, "--yes")
+    assert "as netted" in (await settle("--net")).stdout
+    assert "Nothing is open" in (await settle("--account", "courier")).stdout
+    exported = await gig(server, "month", "export", "--person", bo.courier_id, "--by-job")
+    (entry,) = {row["entry"] for row in csv.DictReader(exported.stdout.splitlines())} - {""}
+    await run(server, "month", "reverse", bo.courier_id, entry)
+    assert "Marked 2 periods" in (await settle()).stdout
 
 
 async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jobs, connect, name, island) -> None:
@@ -148,7 +167,7 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
     for step in ("PICKED_UP", "COMPLETED"):
         await bo.report(placed.job.job_id, step)
     own = ("--person", name)
-    assert "Total -$90.00, open -$90.00" in (await gig(server, "month", "show", *own)).stdout
+    assert "Total $90.00, open $90.00" in (await gig(server, "month", "show", *own)).stdout
     assert "A-17" in (await gig(server, "month", "export", *own, "--by-job")).stdout
     assert "$4.50" in (await gig(server, "month", "show", *own)).stdout, "the fare was paid at once"
     assert ";USD;4,50;" in (await gig(server, "month", "export", *own, "--by-job", "--decimal-comma")).stdout

@@ -10,12 +10,12 @@ import pytest
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
-from dispatcher.market import queries
 from dispatcher.market.job_model.cash import cash_due
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, open_stops, route_of, stop_of, stop_text
 from gig.v1 import job_pb2
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
+from tests.support.accounts import totals
 from tests.support.kit import HERE, Bench, LatLng, Phone, intervention, north, place_at, stop
 from tests.support.market.operations import BY
 
@@ -126,8 +126,7 @@ def test_a_cash_fare_is_taken_once_from_a_recipient_who_appears(by: str, follow_
     pay, fare = delivery.agreed
     assert [due.amount.minor_units for due in cash_due(delivery.bench.job())] == [CASH + fare]
     delivery.step("COMPLETED", delivery.code)
-    accounts = queries.open_accounts(delivery.bench.market)
-    assert {name: one.balance.minor_units for name, one in accounts.items()} == {"ann": CASH, "bo": pay - fare - CASH}
+    assert totals(delivery.bench.market) == {"ann": CASH, "bo": pay - fare - CASH}
 
 
 def test_a_photo_that_names_the_failed_stop_proves_its_second_attempt(by: str, follow_up: str) -> None:
@@ -225,7 +224,7 @@ def test_another_door_owes_no_fare_and_goods_that_it_refuses_return(by: str, fol
     delivery.step("COMPLETED")
     delivery.check_end("FAILED" if refuses else "COMPLETED", "RETURNED" if refuses else "DELIVERED", CASH)
     rest = delivery.prices()[1] - delivery.agreed[1]
-    assert queries.open_accounts(bench.market)["ann"].balance.minor_units == CASH - rest
+    assert totals(bench.market)["ann"] == CASH - rest
 
 
 def test_a_correction_finds_the_dropoff_of_an_upgraded_job_whose_follow_up_has_its_id(by: str, follow_up: str) -> None:

@@ -24,13 +24,15 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
 from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.operations_service_pb2 import Assignment, SettleAccountRequest
+from gig.v1.operations_service_pb2 import Assignment
 from gig.v1.oversight_service_pb2 import SetBlockRequest, SetZonesRequest
+from gig.v1.types_pb2 import AccountBalance
 from matching.solve.round import solve
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS
 from tests.dispatcher.market.engine.model_changes import KINDS, ChangeRules, Wish
 from tests.dispatcher.market.engine.model_reservations import ReservationRules
 from tests.dispatcher.market.engine.model_stops import StopRules
+from tests.support.accounts import payment_of
 from tests.support.kit import LatLng, intervention, place_at, spec, stop
 from tests.support.zones import collection, square
 
@@ -188,6 +190,8 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
         agreed = copied(assignment)
         agreed.mode = pb.ASSIGNMENT_MODE_AGREED
         stop_id = chance.choice(job.stops).stop_id
+        person = queries.balance(self.bench.market, chance.choice([name, job.client_id]))
+        account = next(iter(person.accounts), AccountBalance(person_id=person.person_id))
         interventions = [
             *[intervention("assign_job", job.job_id, assignment=assignment, **BY_OPERATOR)] * 3,
             intervention("reassign_job", job.job_id, assignment=assignment, **BY_OPERATOR),
@@ -198,11 +202,7 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
                 **BY_OPERATOR,
             ),
             *[intervention("hand_over_job", job.job_id, assignment=agreed, **BY_OPERATOR)] * 3,
-            Command(
-                SettleAccountRequest(
-                    person_id=chance.choice([name, job.client_id]), reference="a transfer", **BY_OPERATOR
-                )
-            ),
+            Command(payment_of(account, **BY_OPERATOR)),
             intervention("complete_job", job.job_id, **BY_OPERATOR),
             intervention(
                 "complete_job",

@@ -14,6 +14,7 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 from gig.v1.pay_service_pb2 import AddExpenseRequest
+from tests.support.accounts import totals
 from tests.support.kit import HERE, Bench, intervention, place_at, stop
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign, to
@@ -82,7 +83,7 @@ def test_the_next_courier_finishes_the_job_with_the_same_codes_and_fare(preset, 
     assert amounts.pop("ann") == fare
     assert sum(amounts.values()) == bench.job().money.pay_minor_units >= pay
     assert all(0 < amounts[one] <= pay for one in ("bo", *couriers))
-    owed = {one: -account.balance.minor_units for one, account in queries.open_accounts(bench.market).items()}
+    owed = {one: -balance for one, balance in totals(bench.market).items()}
     assert (owed.get("bo", 0), owed.get(name, 0)) == (100 * done, 100 * (stops - done))
 
 

@@ -10,13 +10,15 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.market import Market, queries
+from dispatcher.market import Market
 from dispatcher.market.engine.renaming import Touched
+from dispatcher.money.accounts import COURIER_CASH
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
+from tests.support.accounts import open_balances
 from tests.support.kit import HERE, THERE, Bench, intervention, stop
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign
@@ -58,7 +60,7 @@ def report(bench: PhoneBench, steps: slice) -> None:
 
 
 def money(bench: PhoneBench) -> tuple:
-    accounts = {name: one.balance.minor_units for name, one in queries.open_accounts(bench.market).items()}
+    accounts = open_balances(bench.market)
     return bench.balances(), bench.job().money, accounts
 
 
@@ -86,7 +88,7 @@ def test_an_operator_completes_a_job_after_any_step_and_the_phone_can_repeat_the
     record(bench)
     assert (bench.state(), bench.job().ended_by, bench.courier_state()) == ("COMPLETED", job_pb2.ACTOR_OPERATOR, "FREE")
     assert (bench.balances(), bench.held(), bench.reviews()) == ((pay, fare), 0, [])
-    assert queries.open_accounts(bench.market)["bo"].balance.minor_units == -300
+    assert open_balances(bench.market)["bo", COURIER_CASH] == -300
     for step, number in STEPS[reported:]:
         with pytest.raises(WrongState, match="an operator has ended it"):
             bench.progress(step, stop=number)
@@ -174,9 +176,9 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
     record(usual)
     assert (done.state, done.ended_by) == (job_pb2.JOB_STATE_COMPLETED, job_pb2.ACTOR_OPERATOR)
     found = [
-        (money.fare_minor_units, money.pay_minor_units, {k: one.balance for k, one in totals.balances.items()}, wrong)
+        (money.fare_minor_units, money.pay_minor_units, open_balances(bench.market), wrong)
         for bench, money in ((lost, done.money), (usual, usual.job().money))
-        for totals, wrong in [check_ledger(bench.log)]
+        for _, wrong in [check_ledger(bench.log)]
     ]
     assert found[0] == found[1]
     assert violations(lost.log) == []

@@ -18,15 +18,18 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import cash_due
 from dispatcher.market.job_model.stops import DROPOFF_ID
+from dispatcher.money.accounts import CLIENT_CASH, COURIER_CASH, PERSON_PAYS, PLATFORM_PAYS
+from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import SettleAccountRequest
+from gig.v1.operations_service_pb2 import ReverseEntryRequest, SettleAccountRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from tests.support.accounts import open_balances, payment_of, totals
 from tests.support.kit import THERE, Bench, call_by, intervention, place_at, stop
 from tests.support.phones import PhoneBench
 
@@ -42,19 +45,19 @@ def rules(*, on_account: bool, preset: str = "plain") -> policy_pb2.Policy:
 
 
 def balances(bench: Bench) -> dict[str, int]:
-    """Return the open balances, and check that the ledger and a snapshot agree with them."""
+    """Return the sums of people's accounts, and check that the ledger and a snapshot agree with them."""
     accounts = queries.open_accounts(bench.market)
     ledger, violations = check_ledger(bench.log)
     assert (ledger.balances, violations) == (accounts, [])
     assert queries.open_accounts(Market.restore(bench.market.snapshot())) == accounts
-    return {person_id: account.balance.minor_units for person_id, account in accounts.items()}
+    return totals(bench.market)
 
 
 def settle(
     bench: Bench, person_id: str, minor_units: int = 0, identity: Identity | None = None, **more: object
 ) -> None:
-    request = SettleAccountRequest(person_id=person_id, minor_units=minor_units, **OLU, **{"reference": "T-1"} | more)
-    bench.do(Command(request, identity=identity))
+    (account,) = queries.balance(bench.market, person_id).accounts
+    bench.do(Command(payment_of(account, minor_units, **OLU, **more), identity=identity))
 
 
 def served(*, on_account: bool = True, preset: str = "plain") -> Bench:
@@ -143,14 +146,15 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     (key,) = decisions_of(bench.log[-1])
     sentence = explain(bench.log[-1], key.decision_id, person_id, queries.policy(bench.market)).sentence
     did = "wrote off $1.00 of your account" if release else "settled $1.00 of your account: T-1"
-    assert sentence == f"An operator {did}. Reason: end of the month"
+    account = "fares. You owed" if person_id == "ann" else "pay. You were owed"
+    assert sentence == f"An operator {did}. Account: {account} this amount. Reason: end of the month"
     with pytest.raises(InvalidField, match="no more is open"):
         settle(bench, person_id, owed, release=release)
     settle(bench, person_id, release=release)
     assert person_id not in balances(bench)
     assert bench.market.courier_view("bo").shift == shift
     with pytest.raises(WrongState, match="no open account"):
-        settle(bench, person_id)
+        bench.do(Command(SettleAccountRequest(person_id=person_id, **OLU)))
 
 
 def test_a_settlement_needs_a_reference_and_the_ledger_check_finds_a_wrong_one() -> None:
@@ -163,9 +167,75 @@ def test_a_settlement_needs_a_reference_and_the_ledger_check_finds_a_wrong_one()
     assert "does not fit the balance" in check_ledger(bench.log)[1][0]
 
 
+# --- Account and direction
+
+
+def with_cash(cash: int) -> Bench:
+    bench = Bench(rules(on_account=True))
+    bench.online()
+    bench.serve(collect_minor_units=cash)
+    return bench
+
+
+def hand_in(bench: Bench, **more: object) -> None:
+    fields = {"person_id": "bo", "account": COURIER_CASH, "direction": PERSON_PAYS, "minor_units": 100}
+    bench.do(Command(SettleAccountRequest(reference="cash box", **OLU, **fields | more)))
+
+
+@pytest.mark.parametrize("release", [False, True])
+@pytest.mark.parametrize("cash", [100, 9000], ids=["less than the pay", "more than the pay"])
+def test_cash_that_is_handed_in_or_written_off_changes_neither_pay_nor_fares(cash: int, release: bool) -> None:
+    bench = with_cash(cash)
+    hand_in(bench, minor_units=cash, release=release)
+    hand_in(bench, person_id="ann", account=CLIENT_CASH, direction=PLATFORM_PAYS, minor_units=cash, release=release)
+    money = bench.job().money
+    assert open_balances(bench.market) == {
+        ("bo", COURIER): money.pay_minor_units,
+        ("ann", CLIENT): -money.fare_minor_units,
+    }
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [("account", 0), ("account", CLIENT), ("direction", 0), ("direction", PLATFORM_PAYS), ("minor_units", 0)],
+)
+def test_a_payment_that_fits_no_account_is_refused_with_the_field_and_the_open_accounts(field: str, value: int) -> None:
+    with pytest.raises(InvalidField, match=f"{field}: .*COURIER, .*PLATFORM_PAYS.*COURIER_CASH, .*PERSON_PAYS, 3500"):
+        hand_in(with_cash(3500), **{field: value})
+
+
+def test_netting_lowers_both_accounts_by_at_most_the_smaller_one() -> None:
+    bench = with_cash(9000)
+    pay, before = bench.job().money.pay_minor_units, balances(bench)
+    with pytest.raises(InvalidField, match=f"at most {pay} "):
+        hand_in(bench, minor_units=pay + 1, net=True)
+    with pytest.raises(InvalidField, match="choose one"):
+        hand_in(bench, net=True, release=True)
+    hand_in(bench, minor_units=pay, net=True)
+    assert (balances(bench), list(queries.open_accounts(bench.market)["bo"])) == (before, [COURIER_CASH])
+    with pytest.raises(InvalidField, match="net: fits no open amount"):
+        hand_in(bench, net=True)
+
+
+def test_an_erasure_waits_for_accounts_whose_sum_is_0() -> None:
+    bench = with_cash(served().job().money.fare_minor_units)
+    assert balances(bench)["ann"] == 0
+    with pytest.raises(WrongState, match="account is open"):
+        queries.check_erasable(bench.market, "ann")
+
+
+def test_the_ledger_check_finds_a_second_reversal() -> None:
+    bench = with_cash(100)
+    before = balances(bench)
+    hand_in(bench)
+    reversal = commands.ReverseEntry(operator_id="olu", asked=ReverseEntryRequest(**OLU), entry=bench.log[-1])
+    bench.do(Command(reversal))
+    assert balances(bench) == before
+    bench.do(Command(reversal))
+    assert "not its first one" in check_ledger(bench.log)[1][0]
+
+
 # --- Cash
-
-
 def picked_up(*, on_account: bool = False, **more: object) -> Bench:
     bench = Bench(rules(on_account=on_account))
     bench.online()

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.log.lookups import PayLine
+from dispatcher.money.ledger import COURIER
 from gig.v1 import job_pb2, types_pb2
 from services.worker.methods.statements import WorkRecords, statement
 
@@ -27,7 +28,7 @@ def test_each_paid_job_has_one_task_also_if_the_courier_never_held_it(
         "why": b"",
     }
     kind = types_pb2.PRICE_LINE_KIND_CANCELLATION
-    lines = [PayLine(job_id=job_id, minor_units=amount, kind=kind, **line) for job_id, amount in paid]
+    lines = [PayLine(job_id=job_id, minor_units=amount, kind=kind, account=COURIER, **line) for job_id, amount in paid]
     found = statement(
         WorkRecords(lines, [job_pb2.Job(job_id=job_id, stops=[{}, {}]) for job_id in held], {}, []), "USD"
     )

@@ -31,7 +31,6 @@ from gig.v1.operations_service_pb2 import (
     Assignment,
     SetClientLimitsRequest,
     SetClientTariffRequest,
-    SettleAccountRequest,
 )
 from gig.v1.oversight_service_pb2 import OpenReviewRequest
 from services.local.postgres import EmbeddedPostgres
@@ -40,6 +39,7 @@ from services.worker.privacy import erasures, log_rewriting
 from services.worker.privacy.erasures import DAY_S, MAX_PER_DAY, Erasure, ErasureQuota, Erasures
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
+from tests.support.accounts import payment_of
 from tests.support.hosting import calls_of, market_host
 from tests.support.kit import HERE, call_by, intervention, place_at, spec
 
@@ -208,9 +208,7 @@ async def test_an_erasure_waits_for_an_open_account_also_across_a_restart(lives,
     host = await lives.begin()
     for part in (4000, 5000):
         assert lives.erasures.continue_postponed() == []
-        settle = Command(
-            SettleAccountRequest(person_id=PERSON, reference="T-1", minor_units=part, release=release, **olu)
-        )
+        settle = Command(payment_of(queries.balance(host.market, PERSON).accounts[0], part, release=release, **olu))
         await host.served.submit(settle, lambda _market: None)
     lives.erasures.continue_postponed()
     erased = await lives.erase(PERSON)

@@ -2,7 +2,9 @@
 // the request.
 import { nameOf, numberOf } from "/assets/desk/board.js";
 import { knownCouriers } from "/assets/desk/courier_list.js";
+import { typedAmount } from "/assets/month/amounts.js";
 import { placeField } from "/assets/orders/fields.js";
+import { ACCOUNTS, COURIER_CASH, cashHeld } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, choice, el, field } from "/assets/shared/elements.js";
 import {
@@ -51,26 +53,50 @@ export function adjustment({ recentJobs = [] }) {
   };
 }
 
-/** A part of a balance, and the reference of its payment. ``release``: nobody pays it. */
-export function settlement(release) {
-  const amount = el("input", AMOUNT);
+const PERSON_PAYS = "PAYMENT_DIRECTION_PERSON_PAYS";
+const referenceField = (input) =>
+  field(gettext("Reference"), input, gettext("The number of the payment, invoice or receipt. Do not write names."));
+
+/** The account, the direction and the amount of a payment. ``release``: nobody pays it. */
+export function settlement({ account: { accounts }, title }, release) {
+  const names = accounts.map((one) => [one.account, ACCOUNTS[one.account]]);
+  const account = choice({ required: true }, names.length > 1 ? [["", ""], ...names] : names);
+  const direction = choice({ required: true }, [
+    ["", ""],
+    [PERSON_PAYS, gettext("{name} pays us", { name: title })],
+    ["PAYMENT_DIRECTION_PLATFORM_PAYS", gettext("We pay {name}", { name: title })],
+  ]);
+  const amount = el("input", { ...AMOUNT, required: true });
   const reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
   return {
     controls: [
-      field(amountLabel(), amount, gettext("Empty: the whole balance.")),
-      !release &&
-        field(
-          gettext("Reference"),
-          reference,
-          gettext("The number of the payment, invoice or receipt. Do not write names."),
-        ),
+      field(gettext("Account"), account),
+      field(release ? gettext("Which payment is written off?") : gettext("Who pays?"), direction),
+      field(amountLabel(), amount),
+      !release && referenceField(reference),
     ],
-    values: () => {
-      const minorUnits = minorUnitsOf(amount.value);
-      if (amount.value && minorUnits === "0")
-        throw new Error(gettext("The amount must be above 0. Leave it empty for the whole balance."));
-      return { minorUnits, reference: reference.value.trim(), release };
-    },
+    values: () => ({
+      account: account.value,
+      direction: direction.value,
+      minorUnits: minorUnitsOf(amount.value),
+      reference: reference.value.trim(),
+      release,
+    }),
+  };
+}
+
+/** The cash that a courier hands in: all that they hold, unless the operator counts another amount. */
+export function cashHandedIn({ balance }) {
+  const amount = el("input", { ...AMOUNT, required: true, value: typedAmount(cashHeld(balance)) });
+  const reference = el("input", { required: true, maxlength: 140, value: gettext("Cash box") });
+  return {
+    controls: [field(amountLabel(), amount), referenceField(reference)],
+    values: () => ({
+      account: COURIER_CASH,
+      direction: PERSON_PAYS,
+      minorUnits: minorUnitsOf(amount.value),
+      reference: reference.value.trim(),
+    }),
   };
 }
 

@@ -3,6 +3,7 @@ import { openAction } from "/assets/desk/action_dialog.js";
 import {
   adjustment,
   assignment,
+  cashHandedIn,
   completion,
   correctedAttempt,
   delay,
@@ -19,6 +20,7 @@ import {
   stop,
 } from "/assets/desk/action_fields.js";
 import { numberOf } from "/assets/desk/board.js";
+import { cashHeld } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
@@ -166,6 +168,14 @@ const ADMIT_COURIER = {
 const SEND_NOTICE = { name: gettext("Send a notice"), fields: notice, reasons: [gettext("Information for the shift")] };
 const END_SHIFT = { name: gettext("End the shift"), reasons: [COURIER_ASKED, NO_CONTACT] };
 const COURIER_ACTIONS = {
+  HAND_IN_CASH: {
+    name: gettext("Cash handed in"),
+    method: "SettleAccount",
+    subject: ({ courier }) => ({ personId: courier.courierId }),
+    possible: ({ balance }) => cashHeld(balance) > 0n,
+    fields: cashHandedIn,
+    reasons: [gettext("End of the shift")],
+  },
   SEND_NOTICE,
   ADJUST_PAY: {
     name: gettext("Pay more"),
@@ -201,16 +211,21 @@ const CLIENT_ACTIONS = {
     fields: () => ({ controls: [], values: () => ({ resetLimits: true }) }),
   },
 };
-const isOpen = ({ account }) => account.balance?.minorUnits;
+const isOpen = ({ account }) => account.accounts?.length;
 const ACCOUNT_ACTIONS = {
   SETTLE: {
     name: gettext("Record a payment"),
     method: "SettleAccount",
     possible: isOpen,
-    fields: () => settlement(false),
+    fields: (about) => settlement(about, false),
     reasons: [gettext("Paid by bank transfer"), gettext("Paid in cash")],
   },
-  RELEASE: { name: gettext("Write off"), method: "SettleAccount", possible: isOpen, fields: () => settlement(true) },
+  RELEASE: {
+    name: gettext("Write off"),
+    method: "SettleAccount",
+    possible: isOpen,
+    fields: (about) => settlement(about, true),
+  },
 };
 const ZONE_ACTIONS = {
   PAUSE_INTAKE: {
@@ -251,15 +266,16 @@ function possibleActions(about, only = null) {
     .map(([kind, action]) => ({
       kind,
       ...action,
-      open: () => openAction({ kind, ...action, subject: action.method ? single : many }, about),
+      open: () =>
+        openAction({ kind, ...action, subject: action.subject?.(about) ?? (action.method ? single : many) }, about),
     }));
 }
 
 /**
  * Return the buttons for a subject.
  *
- * ``about``: its `title`, and {jobs}, {courier, admission}, {couriers}, {client, status}, {account} or {zone, pause,
- * waiting}.
+ * ``about``: its `title`, and {jobs}, {courier, admission, balance}, {couriers}, {client, status}, {account} or
+ * {zone, pause, waiting}.
  */
 export const actionButtons = (about) =>
   possibleActions(about).map(({ kind, name, open }) =>

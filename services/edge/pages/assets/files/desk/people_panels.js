@@ -9,6 +9,7 @@ import { historyPart, part, phoneLink, showChanges } from "/assets/desk/panel.js
 import { personButtons } from "/assets/desk/people.js";
 import { openTariff } from "/assets/month/tariff.js";
 import { openOrderForm } from "/assets/orders/form.js";
+import { ACCOUNTS } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, el, factList, table } from "/assets/shared/elements.js";
 import {
@@ -39,20 +40,19 @@ async function loadProfile(personId) {
   return profile;
 }
 
-/** Who owes what: "owes $6.00", "is owed $6.00" or "settled". */
+/** Who owes what: "owes $6.00" or "is owed $6.00". */
 function balanceText({ balance }) {
   const owed = minorUnits(balance?.minorUnits);
   const amount = money(owed > 0 ? owed : -owed, currencyOf(balance));
-  if (owed > 0) return gettext("is owed {amount}", { amount });
-  if (owed < 0) return gettext("owes {amount}", { amount });
-  return gettext("settled");
+  return owed > 0 ? gettext("is owed {amount}", { amount }) : gettext("owes {amount}", { amount });
 }
 
-/** A link to a person's account, if it is open. */
-async function accountFact(personId) {
-  const { account } = await ask("PayService/GetAccount", { personId, startTime: timestamp(market.time) });
-  return [gettext("account"), account.balance?.minorUnits && linkTo("account", personId, balanceText(account))];
-}
+const loadBalance = async (personId) =>
+  (await ask("PayService/GetAccount", { personId, startTime: timestamp(market.time) })).account;
+
+/** A link for each open account of a person. */
+const accountFacts = ({ personId, accounts = [] }) =>
+  accounts.map((one) => [ACCOUNTS[one.account], linkTo("account", personId, balanceText(one))]);
 
 const documentText = ({ kind, expireTime }) =>
   `${kind.replaceAll("_", " ")}${expireTime ? ` (${localDate(epoch(expireTime))})` : ""}`;
@@ -82,10 +82,10 @@ function courierFacts({
 }
 
 export async function courierPanel(courierId) {
-  const [found, profile, account, recentJobs, past] = await Promise.all([
+  const [found, profile, balance, recentJobs, past] = await Promise.all([
     ask("CourierService/GetCourier", { courierId }),
     loadProfile(courierId),
-    accountFact(courierId),
+    loadBalance(courierId),
     listJobs({ courierId }),
     historyPart({ courierId }),
   ]);
@@ -105,10 +105,10 @@ export async function courierPanel(courierId) {
       factList([
         [gettext("phone"), phoneLink(profile.phone)],
         ...courierFacts(found),
-        account,
+        ...accountFacts(balance),
         [gettext("id"), profile.displayName && courierId],
       ]),
-      actions({ title, courier, admission, recentJobs }, ...personButtons(profile, "courier", showChanges)),
+      actions({ title, courier, admission, balance, recentJobs }, ...personButtons(profile, "courier", showChanges)),
       past,
     ],
   };
@@ -127,11 +127,11 @@ export async function couriersPanel(ids) {
 }
 
 export async function clientPanel(clientId) {
-  const [profile, jobs, { status }, account] = await Promise.all([
+  const [profile, jobs, { status }, balance] = await Promise.all([
     loadProfile(clientId),
     listJobs({ clientId }),
     ask("OperationsService/GetClientLimits", { clientId }),
-    accountFact(clientId),
+    loadBalance(clientId),
   ]);
   const own = Object.entries(status.ownLimits ?? {})
     .map(([name, value]) => `${LIMITS[name]}: ${number(value)}`)
@@ -152,7 +152,7 @@ export async function clientPanel(clientId) {
       factList([
         [gettext("phone"), phoneLink(profile.phone)],
         [gettext("usual pickup"), placeName(profile.place)],
-        account,
+        ...accountFacts(balance),
         [LIMITS.openJobs, open],
         [gettext("own limits"), own],
         [gettext("id"), profile.displayName && clientId],
@@ -172,8 +172,9 @@ export async function accountPanel(personId) {
   const rows = transfers
     .slice(-PAGE)
     .toReversed()
-    .map(({ kind, time, minorUnits: amount, rule }) => [
+    .map(({ kind, time, minorUnits: amount, rule, account: name }) => [
       shortTime(time),
+      ACCOUNTS[name],
       [words(plainName(kind, "PRICE_LINE_KIND_")), rule].filter(Boolean).join(", "),
       [money(amount, market.currency), "number"],
     ]);
@@ -191,15 +192,17 @@ export async function accountPanel(personId) {
             { time: when(erasure.dueTime) },
           ),
         ),
-      factList([
-        [gettext("balance"), balanceText(account)],
-        [gettext("open since"), shortTime(account.openTime)],
-      ]),
+      factList(
+        account.accounts?.map((one) => [
+          ACCOUNTS[one.account],
+          `${balanceText(one)}, ${gettext("since {time}", { time: shortTime(one.openTime) })}`,
+        ]) ?? [[gettext("balance"), gettext("settled")]],
+      ),
       actions({ title, account }),
       rows.length > 0 &&
         table(
           gettext("Latest changes of the balance"),
-          [gettext("time"), gettext("line"), [gettext("amount"), "number"]],
+          [gettext("time"), gettext("account"), gettext("line"), [gettext("amount"), "number"]],
           rows,
         ),
     ],

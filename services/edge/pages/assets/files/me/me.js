@@ -1,4 +1,5 @@
 // The worker's page: hours, pay and decisions of the signed-in person, loaded again when the feed reports a change.
+import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
 import { ask, feed, inMarket, requestId } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
 import * as decision from "/assets/shared/decision.js";
@@ -85,11 +86,15 @@ async function loadStatement() {
 }
 
 function drawAccount(currency) {
-  const { account: { balance, postponedErasure } = {}, transfers = [] } = statement;
-  const owed = minorUnits(balance?.minorUnits);
-  const sentences = [];
-  if (owed > 0) sentences.push(gettext("You are owed {amount}.", { amount: money(owed, currency) }));
-  if (owed < 0) sentences.push(gettext("You owe {amount}.", { amount: money(-owed, currency) }));
+  const { account: { accounts = [], postponedErasure } = {}, transfers = [] } = statement;
+  const sentences = accounts.map(({ account, balance }) => {
+    const owed = minorUnits(balance.minorUnits);
+    const values = { account: ACCOUNTS[account], amount: money(owed > 0 ? owed : -owed, currency) };
+    if (owed > 0) return gettext("{account}: you are owed {amount}.", values);
+    return account === COURIER_CASH
+      ? gettext("You hold {amount} in cash to hand in.", values)
+      : gettext("{account}: you owe {amount}.", values);
+  });
   if (postponedErasure) {
     const waits = gettext(
       "You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.",
@@ -105,7 +110,12 @@ function drawAccount(currency) {
       [gettext("time"), gettext("line"), gettext("reference"), [gettext("amount"), "number"]],
       transfers
         .toReversed()
-        .map((line) => [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]]),
+        .map((line) => [
+          timeAndJob(line),
+          el("div", {}, lineOf(line), el("div", { class: "quiet" }, ACCOUNTS[line.account])),
+          line.rule ?? "",
+          [money(line.minorUnits, currency), "number"],
+        ]),
     ),
   );
 }

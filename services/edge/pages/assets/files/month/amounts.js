@@ -1,9 +1,15 @@
 // The amounts of a month (MonthAmounts) as columns of a table.
+import { COURIER_CASH } from "/assets/shared/accounts.js";
 import { el } from "/assets/shared/elements.js";
 import { gettext, locale } from "/assets/shared/language.js";
 import { market, minorUnits, money } from "/assets/shared/money.js";
 
 export const CLIENT = "ACCOUNT_CLIENT";
+/** For each account of cash, the account against which it can be netted. */
+export const NETS_AGAINST = { ACCOUNT_COURIER_CASH: "ACCOUNT_COURIER", ACCOUNT_CLIENT_CASH: CLIENT };
+
+/** Whether the person owes an amount above 0 in an account. Otherwise it is owed to them. */
+export const isDebt = (account) => [CLIENT, COURIER_CASH].includes(account);
 
 export const amountText = (amount) => money(amount, market.currency);
 export const nameOf = (period) => period.displayName || period.personId;
@@ -22,7 +28,7 @@ export const monthName = (month) =>
 
 /**
  * Return the [name, heading] of the columns in which any of the rows has an amount. The fares or the pay and the total
- * are always there.
+ * are always there, if the account has them.
  */
 export function columnsOf(account, rows) {
   const columns = {
@@ -41,9 +47,13 @@ export function columnsOf(account, rows) {
     held: gettext("Held, not counted"),
     payments: gettext("Payments"),
     writeOffs: gettext("Written off"),
+    netted: gettext("Netted"),
   };
   return Object.entries(columns).filter(
-    ([name]) => ["work", "total"].includes(name) || rows.some(({ amounts }) => minorUnits(amounts[name])),
+    ([name]) =>
+      name === "total" ||
+      (name === "work" && !NETS_AGAINST[account]) ||
+      rows.some(({ amounts }) => minorUnits(amounts[name])),
   );
 }
 

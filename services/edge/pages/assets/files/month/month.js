@@ -1,7 +1,19 @@
-// The desk's tab "Month": what clients owe and what couriers are owed.
-import { amountText, CLIENT, cellsOf, columnsOf, framed, headsOf, monthName, nameOf } from "/assets/month/amounts.js";
+// The desk's tab "Month": the fares, the pay and the cash of each person.
+import {
+  amountText,
+  CLIENT,
+  cellsOf,
+  columnsOf,
+  framed,
+  headsOf,
+  isDebt,
+  monthName,
+  NETS_AGAINST,
+  nameOf,
+} from "/assets/month/amounts.js";
 import { openPeriod } from "/assets/month/period.js";
 import { download, settle, wholeList } from "/assets/month/requests.js";
+import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
 import { loadMarket } from "/assets/shared/calls.js";
 import {
   attempting,
@@ -20,10 +32,12 @@ import { shortTime } from "/assets/shared/formats.js";
 import { gettext, locale, ngettext, pgettext } from "/assets/shared/language.js";
 import { minorUnits, moneyOf, sum } from "/assets/shared/money.js";
 
-const ROLES = {
+const TITLES = {
   ACCOUNT_CLIENT: gettext("Clients owe"),
   ACCOUNT_COURIER: gettext("Couriers are owed"),
   ACCOUNT_REVIEWER: gettext("Reviewers are owed"),
+  ACCOUNT_COURIER_CASH: gettext("Cash that couriers hold"),
+  ACCOUNT_CLIENT_CASH: gettext("Cash that we hold for clients"),
 };
 // A table begins with this many rows, so that a large market stays fast.
 const FIRST_ROWS = 100;
@@ -55,21 +69,21 @@ export async function showMonth(container) {
     later.disabled = Boolean(shown.running);
     all.disabled = !shown.periods.some(isOpen);
     for (const file of files) file.disabled = !shown.periods.length;
-    body.replaceChildren(...contentOf(shown, policy, { settling, load }));
+    body.replaceChildren(...contentOf(shown, policy, { settling, load, open: shown.periods.filter(isOpen) }));
     const hasLostFocus = document.activeElement === document.body || document.activeElement.disabled;
     if (mine > 1 && hasLostFocus) heading.focus({ preventScroll: true });
   };
-  const settling = (periods) =>
+  const settling = (periods, net = false) =>
     attempting(error, async () => {
       try {
-        await settle(shown.month, periods());
+        await settle(shown.month, periods(), { net });
       } catch (problem) {
         error.scrollIntoView({ block: "center" });
         throw problem;
       } finally {
         await load();
       }
-      toast(gettext("Marked as settled."));
+      toast(net ? gettext("The amounts are netted.") : gettext("Marked as settled."));
     });
   const step = (months) =>
     attempting(error, () => {
@@ -81,11 +95,7 @@ export async function showMonth(container) {
   const askForAll = () => {
     const periods = shown.periods.filter(isOpen);
     const settleAll = settling(() => periods);
-    const question = ngettext(
-      "Is {count} amount paid? You cannot undo this.",
-      "Are all {count} amounts paid? You cannot undo this.",
-      periods.length,
-    );
+    const question = ngettext("Is {count} amount paid?", "Are all {count} amounts paid?", periods.length);
     const dialog = openDialog(
       monthName(shown.month),
       [
@@ -165,17 +175,17 @@ function contentOf({ month, periods, totals = [] }, policy, actions) {
       ),
     ];
   const of = (account) => totals.find((total) => total.account === account)?.amounts ?? {};
-  const [clients, couriers] = [CLIENT, "ACCOUNT_COURIER"].map(of);
+  const [clients, couriers, cash] = [CLIENT, "ACCOUNT_COURIER", COURIER_CASH].map(of);
   // Above 0, the market gets the amount. Below 0, it pays.
   const list = el("dl", { class: "figures card" });
-  const due = periods.map(({ account, amounts }) => minorUnits(amounts.open) * (account === CLIENT ? 1n : -1n));
+  const due = periods.map(({ account, amounts }) => minorUnits(amounts.open) * (isDebt(account) ? 1n : -1n));
   figures(
     list,
     [
       [gettext("Fares"), clients.work],
       [gettext("Tax included"), clients.tax],
       [gettext("Pay"), couriers.work],
-      [gettext("Cash taken by couriers"), -sum([couriers.cashFares, couriers.cashOnDelivery].map(minorUnits))],
+      [gettext("Cash taken by couriers"), cash.total],
       [gettext("Left to collect"), sum(due.filter((amount) => amount > 0n))],
       [gettext("Left to pay out"), -sum(due.filter((amount) => amount < 0n))],
     ].map(([name, amount]) => [name, amountText(amount)]),
@@ -194,11 +204,11 @@ function contentOf({ month, periods, totals = [] }, policy, actions) {
   ];
 }
 
-/** Create the table of one role. ``limit``: the most rows to show. */
+/** Create the table of one account. ``limit``: the most rows to show. */
 function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
   periods.sort((one, other) => names.compare(nameOf(one), nameOf(other)));
   const columns = columnsOf(total.account, periods);
-  const title = ROLES[total.account];
+  const title = TITLES[total.account];
   const rows = periods.slice(0, limit).map((period, place) => {
     const follows = periods[place - 1]?.personId === period.personId;
     const since =
@@ -236,10 +246,9 @@ function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
     button(gettext("Show all {count}", { count: periods.length }), () =>
       section.replaceWith(sectionOf(month, total, periods, actions, Infinity)),
     );
-  const reversed =
-    total.account === CLIENT
-      ? gettext("An amount below 0 is owed to the client.")
-      : gettext("An amount below 0 is owed to you, such as cash that a courier holds.");
+  const reversed = isDebt(total.account)
+    ? gettext("An amount below 0 is owed to the person.")
+    : gettext("An amount below 0 is owed to you.");
   const note = periods.some(({ amounts }) => minorUnits(amounts.open) < 0n) && el("p", { class: "quiet" }, reversed);
   const section = el(
     "section",
@@ -251,13 +260,31 @@ function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
   return section;
 }
 
-function stateOf(period, { settling }) {
+function stateOf(period, { settling, open }) {
   if (period.settleTime) return badge(gettext("settled {time}", { time: shortTime(period.settleTime) }), "good");
   if (!isOpen(period)) return badge(gettext("nothing to settle"));
-  return button(
-    gettext("Mark as settled"),
-    settling(() => [period]),
-    { class: "small", "aria-description": nameOf(period) },
+  const attributes = { class: "small", "aria-description": nameOf(period) };
+  const other = open.find(
+    ({ personId, account }) => account === NETS_AGAINST[period.account] && personId === period.personId,
+  );
+  const [cash, against] = [period, other].map((one) => minorUnits(one?.amounts.open));
+  const net =
+    cash > 0n &&
+    against > 0n &&
+    button(
+      other.account === CLIENT ? gettext("Net against fares") : gettext("Net against pay"),
+      settling(() => [cash < against ? period : other], true),
+      attributes,
+    );
+  return el(
+    "div",
+    { class: "buttons end" },
+    net,
+    button(
+      gettext("Mark as settled"),
+      settling(() => [period]),
+      attributes,
+    ),
   );
 }
 
@@ -269,19 +296,26 @@ async function openAccounts() {
   ]);
   const title = gettext("Open accounts");
   const known = new Map(profiles.map((profile) => [profile.personId, nameOf(profile)]));
-  const rows = accounts.map(({ personId, balance, openTime, postponedErasure }) => {
+  const rows = accounts.map(({ personId, account, balance, openTime, postponedErasure }) => {
     const amount = minorUnits(balance.minorUnits);
     const text = moneyOf({ ...balance, minorUnits: amount < 0n ? -amount : amount });
     const erasure =
       postponedErasure && badge(gettext("erasure due {time}", { time: shortTime(postponedErasure.dueTime) }), "warn");
     return [
       el("span", {}, known.get(personId) ?? personId, " ", erasure),
+      ACCOUNTS[account],
       shortTime(openTime),
       [amount < 0n ? text : "", "number"],
       [amount > 0n ? text : "", "number"],
     ];
   });
-  const heads = [gettext("Person"), gettext("Open since"), [gettext("Owes"), "number"], [gettext("Is owed"), "number"]];
+  const heads = [
+    gettext("Person"),
+    gettext("Account"),
+    gettext("Open since"),
+    [gettext("Owes"), "number"],
+    [gettext("Is owed"), "number"],
+  ];
   openDialog(
     title,
     rows.length

@@ -1,4 +1,4 @@
-// A dialog with one person's period: its jobs, and a form for a payment or a write-off.
+// A dialog with one person's period: its jobs and entries, and forms for a payment, a write-off or a reversal.
 import {
   amountText,
   CLIENT,
@@ -6,16 +6,20 @@ import {
   columnsOf,
   framed,
   headsOf,
+  isDebt,
   monthName,
   nameOf,
   typedAmount,
 } from "/assets/month/amounts.js";
 import { download, settle, wholeList } from "/assets/month/requests.js";
 import { openTariff } from "/assets/month/tariff.js";
-import { attempting, button, el, errorLine, field, openDialog, table, toast } from "/assets/shared/elements.js";
+import { ACCOUNTS } from "/assets/shared/accounts.js";
+import { ask, requestId } from "/assets/shared/calls.js";
+import { attempting, badge, button, el, errorLine, field, openDialog, table, toast } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
+import { viewerId } from "/assets/shared/session.js";
 
 /** Open a Period of a month. ``reload()``: shows the month again. */
 export async function openPeriod(month, period, reload) {
@@ -37,7 +41,11 @@ export async function openPeriod(month, period, reload) {
         { class: "small" },
       ),
   );
-  const dialog = openDialog(`${nameOf(period)} · ${monthName(month)}`, [tools, error, place], "wide");
+  const dialog = openDialog(
+    `${nameOf(period)} · ${ACCOUNTS[account]} · ${monthName(month)}`,
+    [tools, error, place],
+    "wide",
+  );
   await attempting(error, async () => {
     // The period is read again, so that the form settles what the lines show.
     const [{ periods }, all] = await Promise.all([
@@ -57,7 +65,7 @@ export async function openPeriod(month, period, reload) {
     const reference = (cell) => (hasReferences ? [cell] : []);
     const rows = lines.map((line) => [
       [shortTime(line.time), "unbroken"],
-      line.jobNumber ? `#${line.jobNumber}` : "",
+      line.jobNumber ? `#${line.jobNumber}` : reversalOf(line, () => dialog.close(), reload),
       ...reference(line.reference ?? ""),
       ...cellsOf(columns, line.amounts),
     ]);
@@ -73,6 +81,41 @@ export async function openPeriod(month, period, reload) {
     );
     if (minorUnits(now.amounts.open)) dialog.append(paymentForm(month, now, () => dialog.close(), reload));
   })();
+}
+
+/** Return the button that reverses the entry of a line, if it can be reversed. */
+function reversalOf({ personId, entrySequence: sequence, reversed }, close, reload) {
+  if (reversed) return badge(gettext("reversed"));
+  const askForReason = () => {
+    const error = errorLine();
+    const reason = el("input", { required: true, maxlength: 400, autofocus: true });
+    const send = attempting(error, async () => {
+      await ask("OperationsService/ReverseEntry", {
+        requestId: requestId(),
+        operatorId: viewerId(),
+        reason: reason.value,
+        personId,
+        sequence,
+      });
+      dialog.close();
+      close();
+      await reload();
+      toast(gettext("The entry is reversed."));
+    });
+    const dialog = openDialog(
+      gettext("Reverse"),
+      el(
+        "form",
+        { onsubmit: send },
+        el("p", {}, gettext("An opposite entry is recorded, and the amount is open again.")),
+        field(gettext("Reason"), reason, gettext("The people concerned can read it.")),
+        error,
+        el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Confirm"))),
+      ),
+      "narrow",
+    );
+  };
+  return sequence ? button(gettext("Reverse"), askForReason, { class: "small" }) : "";
 }
 
 function paymentForm(month, period, close, reload) {
@@ -102,7 +145,7 @@ function paymentForm(month, period, close, reload) {
     el(
       "h3",
       {},
-      open > 0n === (period.account === CLIENT)
+      open > 0n === isDebt(period.account)
         ? gettext("{name} owes {amount}", values)
         : gettext("{name} is owed {amount}", values),
     ),

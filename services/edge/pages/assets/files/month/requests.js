@@ -32,7 +32,7 @@ export async function download(month, byJob, personId = "") {
 }
 
 /** Settle periods with the amounts that the page shows. ``partMinorUnits``: only this much of each. */
-export async function settle(month, shown, { partMinorUnits, reference, release } = {}) {
+export async function settle(month, shown, { partMinorUnits, reference, release, net } = {}) {
   const periods = shown.map(({ personId, account, amounts, lastSequence }) => ({
     personId,
     account,
@@ -48,6 +48,7 @@ export async function settle(month, shown, { partMinorUnits, reference, release 
       month,
       reference,
       release,
+      net,
       periods: periods.slice(start, start + PAGE_SIZE),
     };
     await ask("OperationsService/SettleMonth", request).catch((problem) => {

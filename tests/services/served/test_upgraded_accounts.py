@@ -1,0 +1,52 @@
+"""The one balance that commit b5c4de13 kept for each person becomes accounts, and what was settled stays settled."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from dispatcher.core.messages import copied
+from dispatcher.log import files
+from dispatcher.log.conversion import LogConversion
+from dispatcher.log.upgrading import in_present_form
+from dispatcher.money.accounts import CLIENT_CASH, COURIER_CASH
+from dispatcher.money.ledger import CLIENT, COURIER
+from gig.v1.operations_service_pb2 import ReverseEntryRequest
+from tests.dispatcher.log.test_upgrade import stored
+from tests.support.accounts import open_balances, totals
+from tests.support.logs import violations
+
+# A log that this commit has written. Each job has a fare of 800 and a pay of 577. In October, Bo collects 3500 for each
+# of six shops, and one fare. In November, Bo collects 2000 for "month" and for "oldest". Then an operator settles:
+# all of "whole"; October of "month" (in two parts), of "released" and of Bo; without a month, the amount of October for
+# "oldest" and 500 for "part"; and nothing of "open".
+LOG = Path(__file__).with_name("b5c4de13_accounts.log.gz")
+# The balances that it has computed, and the sequence of Bo's settlement.
+TOTALS, SETTLEMENT = {"bo": -2846, "month": 1200, "oldest": 1200, "part": 2200, "open": 2700}, 86
+
+
+async def test_totals_stay_and_only_unsettled_amounts_are_open(coop, pool, monkeypatch) -> None:
+    converted = list(files.read_log(LOG))
+    with monkeypatch.context() as patch:
+        patch.setattr(LogConversion, "convert", lambda _self, event: event)
+        store = await stored(pool, "accounts", list(files.read_log(LOG)))
+    reader = await in_present_form(store)
+    for _ in range(2):
+        assert [event async for event in reader.read()] == converted
+    assert list(map(LogConversion().convert, map(copied, converted))) == converted
+
+    async with coop(market_id="accounts") as here:
+        market, cash = here.market.host.market, {"month": 2000, "oldest": 2000, "part": 3000, "open": 3500}
+        assert totals(market) == TOTALS
+        assert open_balances(market) == {
+            ("bo", COURIER): 2 * 577,
+            ("bo", COURIER_CASH): -4000,
+            **{(shop, CLIENT): -800 for shop in cash},
+            **{(shop, CLIENT_CASH): amount for shop, amount in cash.items()},
+        }
+        assert {person for person, amount in await here.open_amounts("2027-10") if amount} == {"part", "open"}
+
+        await here.go_to("2027-12")
+        await here.olu.call(ReverseEntryRequest(person_id="bo", sequence=SETTLEMENT, reason="never paid"))
+        october = await here.olu.month("2027-10", "bo")
+        assert [one.amounts.open for one in october.periods] == [7 * 577, 6 * 3500 + 800]
+        assert violations(await here.market.log()) == []
