@@ -41,7 +41,7 @@ class Rows:
     # sequence, ids of jobs, person_id, words; ids and words separated by spaces
     texts: list[tuple[int, str, str, str]] = field(default_factory=list)
     # sequence, leg, time, worker_id, job_id, review_id, kind of line, amount, currency, rule
-    pay: list[tuple[int, int, int, str, str, str, int, int, str, str, bytes]] = field(default_factory=list)
+    pay: list[tuple[int, int, int, str, str, str, int, int, str, str, bytes, int]] = field(default_factory=list)
     accounts: Entries = field(default_factory=Entries)
     # courier_id, sequence, time, phase
     phases: list[tuple[str, int, int, int]] = field(default_factory=list)
