@@ -44,6 +44,8 @@ MARGIN_US = 300 * SECOND
 STEP_S = 10
 # The prior for ETAs: seconds from a courier's arrival to the pickup, if the travel model has no service times.
 FIRST_PICKUP_S = 45.0
+# The prior for the seconds at a door, by goods. Without one, the first tours would seem far too short.
+FIRST_DOOR_S = {PARCEL: 120.0}
 
 
 def _group(state: MarketState, learned: snapshot_pb.LearnedTime, point: Point, at_us: int) -> Group:
@@ -80,7 +82,8 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times
         for visit in [last] if job.goods == PARCEL else [first, last]:  # a tour stays once at its shop
             job.stops[visit.rank].ClearField("usual_duration")
-            seconds = _estimate_s(state, _BY_STOP[job.kind, visit.rank], visit.point, max(ready_us(job), now_us), 0)
+            at_us, prior_s = max(ready_us(job), now_us), FIRST_DOOR_S.get(job.goods, 0)
+            seconds = _estimate_s(state, _BY_STOP[job.kind, visit.rank], visit.point, at_us, prior_s)
             if visit.service_us is None and seconds >= STEP_S:
                 job.stops[visit.rank].usual_duration.seconds = round(seconds / STEP_S) * STEP_S
 
@@ -88,12 +91,13 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 def expected_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: bool) -> Visit:
     """Return an open stop for an ETA, with the durations that the market has learned. It cannot begin in the past."""
     after_us, setup_us, stay_us = visit.after_us, visit.setup_us, visit.stay_us - visit.learned_us
-    learned = _BY_STOP.get((state.jobs[visit.key.job_id].kind, FIRST if visit.rank == FIRST else LAST), GOODS_PICKUP)
+    job = state.jobs[visit.key.job_id]
+    learned = _BY_STOP.get((job.kind, FIRST if visit.rank == FIRST else LAST), GOODS_PICKUP)
     if visit.rank == FIRST:
         setup_us = round(_estimate_s(state, learned, visit.point, now_us, setup_us / SECOND or FIRST_PICKUP_S) * SECOND)
         after_us += setup_us
     elif visit.service_us is None and not (stay_us or ends_plan):  # the last stay delays nothing
-        stay_us = round(_estimate_s(state, learned, visit.point, now_us, 0) * SECOND)
+        stay_us = round(_estimate_s(state, learned, visit.point, now_us, FIRST_DOOR_S.get(job.goods, 0)) * SECOND)
     return Visit(visit.point, max(after_us, now_us), visit.before_us, visit.service_us, setup_us, stay_us)
 
 

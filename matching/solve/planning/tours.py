@@ -1,7 +1,7 @@
 """Plan tours: a courier collects many parcels in one visit to a shop, and delivers them on a short route.
 
 Each shop's parcels are a vehicle routing problem with time windows, which PyVRP solves (Wouda, Lan and Kool, "PyVRP: a
-high-performance VRP solver package", INFORMS Journal on Computing 36, 2024).
+high-performance VRP solver package", 2024, doi:10.1287/ijoc.2023.0055).
 """
 
 from __future__ import annotations
