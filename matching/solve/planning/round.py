@@ -97,6 +97,11 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
         may_wait = ~here_or_later(routes >= costs.first_accepted)
         sets_off_s = np.where(may_wait, served_s - nodes.service_s[routes] - driving_s, sets_off_s)
     is_due = (sets_off_s < rule.next_round_s) | np.isin(routes, 2 * problem.expiring)
+    # On a tour, another door is next as soon as this one is done, so a pickup in between cannot wait.
+    is_next = np.arange(len(routes))[:, None] <= costs.frozen[courier]
+    is_due |= is_next & here_or_later(
+        np.isin(routes, costs.first_accepted + np.flatnonzero(problem.couriers.plans.is_parcel))
+    )
     must = is_pickup & here_or_later(is_pickup & is_due)
     if sharing.one_pickup:
         # The pickups before the first drop-off are one visit.

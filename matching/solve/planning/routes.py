@@ -116,7 +116,7 @@ def _accepted_nodes(problem: Problem) -> Nodes:
         earliest_s=plans.earliest_s,
         latest_s=plans.latest_s,
         due_s=plans.due_s,
-        weight=problem.weights.detour * ~plans.is_parcel,
+        weight=np.where(plans.is_parcel, 0.0, problem.weights.detour),
         load=np.column_stack([plans.load, (plans.is_pickup.astype(np.int64) - ends_job) * ~plans.is_parcel]),
     )
 

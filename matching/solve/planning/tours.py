@@ -116,7 +116,7 @@ class TourPlanner:
         soonest = (self._free_s[couriers] + approach_s).argsort(kind="stable")[:MOST_COURIERS]
         couriers, approach_s, iterations = couriers[soonest], approach_s[soonest], count()
 
-        def is_done(_best_cost: float) -> bool:
+        def is_done(best_cost: float) -> bool:  # noqa: ARG001 (PyVRP names it)
             budget.count(PARCEL_WORK * min(jobs.size, NEIGHBOURS))
             return budget.is_spent or next(iterations) >= ITERATIONS * jobs.size
 
@@ -181,4 +181,4 @@ class TourPlanner:
 
 
 def _whole(seconds: Floats) -> Ints:
-    return np.ceil(seconds.clip(0, FOREVER_S)).astype(np.int64)
+    return np.asarray(np.ceil(seconds.clip(0, FOREVER_S)), np.int64)

@@ -190,7 +190,7 @@ batch_window = "10s"  # between two searches for couriers
 # An order without a time of its own is promised for its trip plus this allowance, or for later on busy days.
 [matching.promise]
 keep = true
-allowance = "7200s\"""",
+allowance = "{allowance_s}s\"""",
     },
     "rides": {
         "job_kind": "JOB_KIND_RIDE",
@@ -206,8 +206,9 @@ def policy_text(choices: Choices) -> str:
     """Return the policy file. It states or removes each amount of its preset, so it is valid in any currency."""
     usual = choices.price + USUAL_KM * choices.price_per_km
     jobs = "Deliveries" if choices.kind == "delivery" else "Rides"
+    of_kind, allowance_s = OF_KIND[choices.kind], 1800 if choices.goods == types_pb.GOODS_MEAL else 7200
     return POLICY.format(
-        **OF_KIND[choices.kind],
+        **of_kind | {"matching": str(of_kind["matching"]).format(allowance_s=allowance_s)},
         file=POLICY_FILE,
         city=choices.city,
         preset=choices.kind,
