@@ -154,10 +154,10 @@ def late_work(
 ) -> types_pb.Postings:
     """Return the postings of work that an operator accepts afterwards.
 
-    The courier gets what they have ``earned`` beyond what is ``paid``. The client pays ``fare`` more. An earlier fee
+    The courier gets what they have ``earned``, less what is ``paid``. The client pays ``fare`` more. An earlier fee
     becomes a part of the fare, and so includes tax.
     """
-    pay, currency = max(earned - paid, 0), job.fare.total.currency_code
+    pay, currency = earned - paid, job.fare.total.currency_code
     tax = tax_inside(job.money.fare_minor_units + fare, tax_basis_points) - job.money.tax_minor_units if fare else 0
     why = reason(types_pb.REASON_CODE_LATE_WORK, money_value(earned, currency), money_value(paid, currency))
     legs = [

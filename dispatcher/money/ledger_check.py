@@ -167,7 +167,8 @@ class LedgerCheck:
             self._settled.add(job_id)
             fare, pay = self._fares.pop(job_id, 0), self._pays.pop(job_id, 0)
             if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
-                pay += body.top_up.minor_units
+                advances = (leg for leg in body.postings.legs if leg.why.code == types_pb.REASON_CODE_LATE_WORK)
+                pay += body.top_up.minor_units + sum(leg.minor_units for leg in advances if not leg.held)
                 yield from _check_amount(f"the client of job {job_id} is charged", -_total(body.postings, CLIENT), fare)
                 yield from _check_amount(f"the courier of job {job_id} is paid", _total(body.postings, COURIER), pay)
             elif isinstance(body, events_pb.JobFailed) and (charged := _fare_charged(body.postings)) > fare:

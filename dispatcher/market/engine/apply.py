@@ -42,6 +42,10 @@ def apply(state: MarketState, event: Event) -> None:
     body = event.WhichOneof("body")
     if event.HasField("request") and (request := event.request).call_key:
         state.requests[request.call_key] = KeptRequest(request, state.time_us, sequence)
+    # The reading comes first, because the end of a job marks its metres as checked.
+    if body in _WITH_ODOMETER and (step := getattr(event, body)).HasField("odometer"):
+        clock = state.clocks[step.courier_id]
+        clock.unshown_metres, clock.odometer = clock.unshown_at(step.odometer.metres), copied(step.odometer)
     if state.roads.table is None and not event.road_legs:
         _APPLY[body](state, event)
     else:
@@ -51,9 +55,6 @@ def apply(state: MarketState, event: Event) -> None:
         accounts.post(state.balances, getattr(event, body).postings, event.time)
     if body in _WITH_EVIDENCE and (step := getattr(event, body)).HasField("evidence"):
         state.evidence[step.job_id] = copied(step.evidence)
-    if body in _WITH_ODOMETER and (step := getattr(event, body)).HasField("odometer"):
-        clock = state.clocks[step.courier_id]
-        clock.unshown_metres, clock.odometer = clock.unshown_at(step.odometer.metres), copied(step.odometer)
     if state.time_us > state.forget_us:
         _drop_old_records(state)
 

@@ -124,7 +124,10 @@ def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event, paid: t
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
         needs_operator=not event.job_released.silent,
-        paid_minor_units=saturated(ledger.earned_amount(paid, job.courier_id)) if paid else 0,
+        paid_minor_units=saturated(
+            earlier.advance_minor_units + (ledger.earned_amount(paid, job.courier_id) if paid else 0)
+        ),
+        advance_minor_units=earlier.advance_minor_units,
         recorded=recorded_stops(job),
         waiting=earlier.waiting,
         refused=earlier.refused,
@@ -138,6 +141,7 @@ def work_reported_late(state: MarketState, event: Event) -> None:
         job_id=body.job_id, courier_id=body.courier_id, needs_operator=True
     )
     kept.waiting.extend(body.reports)
+    kept.time.CopyFrom(event.time)
     state.keep_job(kept)
 
 

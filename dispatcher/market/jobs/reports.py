@@ -105,7 +105,7 @@ def part_in(state: MarketState, job: job_pb.Job, courier_id: str) -> Interrupted
     if job.courier_id != courier_id or not job.HasField("assign_time"):
         return kept and copied(kept)
     part = copied(kept or InterruptedJob(job_id=job.job_id, courier_id=courier_id))
-    if not part.HasField("pay"):
+    if not part.HasField("pay") or job.state == lifecycle.COMPLETED:
         part.pay.CopyFrom(job.pay)
         part.paid_minor_units = job.money.pay_minor_units + job.money.held_minor_units + job.money.refused_minor_units
     served = {one.stop for one in part.recorded if one.step == COMPLETED}
@@ -142,7 +142,8 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
         at_us = min(micros(progress.occurred_time) + context.live.clock_offset_us(courier_id), at_us)
     report = stop_report(state, job, courier_id, progress, at_us, "progress")
     if job.job_id in state.couriers[courier_id].job_ids:
-        is_work = stop_of(job, report.stop).state == job_pb.STOP_STATE_REMOVED
+        stop = stop_of(job, report.stop)
+        is_work = stop.state == job_pb.STOP_STATE_REMOVED or (stop.is_chosen and report.step == COMPLETED)
     else:
         is_work = bool(part.recorded or part.waiting) or progress.step not in GIVING_UP
     if not (is_work or progress.HasField("cash_minor_units")) or not adds_to(part.recorded, report, progress):

@@ -45,6 +45,8 @@ def operator_acted(state: MarketState, event: Event) -> None:
         state.client_tariffs.setdefault(about.client_id, []).append(copied(about.client_tariff))
     if about.job_ids and (kept := state.kept_job(about.job_ids[0], about.courier_id)):
         kept.paid_minor_units += courier_amount(body.postings, about.courier_id)
+        if about.kind == pb.INTERVENTION_KIND_ACCEPT_REPORT:
+            kept.advance_minor_units += courier_amount(body.postings, about.courier_id)
         if about.kind == pb.INTERVENTION_KIND_REFUSE_REPORT:
             kept.refused.extend(kept.waiting)
             _end_wait(state, kept, event)

@@ -6,9 +6,19 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, timestamp
+from dispatcher.market.changes.follow_ups import choose_follow_up
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import take_cash
-from dispatcher.market.job_model.stops import LAST, close_stops, is_returning, route_of
+from dispatcher.market.job_model.stops import (
+    LAST,
+    close_stops,
+    dropoff_of,
+    is_returning,
+    latest_attempt,
+    route_of,
+    stop_of,
+    unrepeated,
+)
 from dispatcher.market.jobs.progress import previous_step_us
 from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED, part_in
 from dispatcher.market.shared.interventions import record
@@ -17,6 +27,7 @@ from dispatcher.market.state.changes import forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import RULES, Context, decides
 from dispatcher.money import ledger
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -37,8 +48,15 @@ def decide_report(state: MarketState, request: InterveneRequest, context: Contex
 
 
 def prepare_acceptance(state: MarketState, request: InterveneRequest, context: Context) -> None:
-    """Draft the end of an open job whose delivery the operator accepts."""
-    end_if_delivered(state, *_waiting(state, request, context), request, context)
+    """Draft the end of an open job whose delivery the operator accepts. First, an attempt replaces a return."""
+    job, part = _waiting(state, request, context)
+    door = dropoff_of(job)
+    at_us = next((micros(one.time) for one in part.waiting if (one.stop, one.step) == (door.stop_id, COMPLETED)), 0)
+    if at_us and job.state == lifecycle.PICKED_UP and is_returning(job) and unrepeated(route_of(job)) == [door]:
+        again = courier_pb.Progress(step=courier_pb.PROGRESS_STEP_TRY_AGAIN)
+        choose_follow_up(state, job, door, again, lifecycle.OPERATOR, at_us, context)
+    else:
+        end_if_delivered(state, job, part, request, context)
 
 
 def first_reporter(state: MarketState, job_id: str) -> str:
@@ -51,6 +69,9 @@ def _waiting(state: MarketState, request: InterveneRequest, context: Context) ->
     part = part_in(state, job, request.completion.courier_id or first_reporter(state, job.job_id))
     if part is None or not part.waiting:
         raise WrongState("NO_REPORT", f"no report about job {job.job_id!r} waits for a decision", job_id=job.job_id)
+    # A delivery is about the latest attempt at its door, or its cash would count once for each attempt.
+    for report in (one for one in part.waiting if one.step == COMPLETED):
+        report.stop = latest_attempt(job, stop_of(job, report.stop)).stop_id
     return job, part
 
 
@@ -109,7 +130,7 @@ def _rest_of_money(
     held = (line for one in state.reviews.values() if one.job_id == job.job_id for line in one.held_charges)
     fare -= job.money.fare_minor_units + sum(line.minor_units for line in held if line.kind != ledger.EXPENSE)
     return ledger.late_work(
-        job, part.courier_id, pay, part.paid_minor_units, max(fare, 0), state.policy.tax_basis_points
+        job, part.courier_id, pay, min(part.paid_minor_units, pay), max(fare, 0), state.policy.tax_basis_points
     )
 
 

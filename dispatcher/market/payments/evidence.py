@@ -98,6 +98,11 @@ class JobTrail:
         drive, time = self._drive(), self._time(is_abandoned=is_abandoned)
         return Finding(drive.share * time.share, drive.facts + time.facts)
 
+    def is_next_door(self) -> bool:
+        """Return whether positions cannot show the trip there and back, and the job has taken an ordinary time."""
+        is_short = self.job.trip_distance_metres <= 2 * SHORTEST_LEG_M and not self._legs_m(self._last)
+        return is_short and self.record.off_metres <= self._at_stop_m and self._time(is_abandoned=False).share == 1
+
     def served_share(self) -> float:
         """Return the driven share of the route to the last stop that the courier has served or found nobody at."""
         records = enumerate(route_of(self.job))
@@ -130,6 +135,8 @@ class JobTrail:
         slower_us = max(driving_us - (trip_us - span(job.stop_duration)), 0)
         expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us + slower_us
         ordinary_us = SLOW_FACTOR * (expected_us - (span(job.stop_duration) if is_abandoned else 0)) + SLOW_US
+        if self._state.policy.floor.HasField("engaged"):  # this floor pays for each minute
+            ordinary_us = min(ordinary_us, engaged_us - self._odometer.unshown_us(assigned_us, self._now_us))
         if engaged_us > ordinary_us:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
             return Finding(ordinary_us / engaged_us, (fact,))

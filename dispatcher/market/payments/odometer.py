@@ -32,6 +32,8 @@ JITTER_M = 200
 TRAIL_GAP_US = 150 * SECOND
 # A position shows the time until the next one, up to this long.
 LONGEST_GAP_US = 600 * SECOND
+# A reading advances this often while the phone lies still, because the trail forgets old positions.
+STILL_US = 1800 * SECOND
 # The road between two positions counts up to this many times their straight distance.
 MOST_CIRCUITY = 1.5
 # Positions cut corners and have gaps, so an amount counts as earned if it is at most this share too high.
@@ -69,9 +71,12 @@ class Odometer:
     def __init__(self, state: MarketState, courier_id: str, now_us: int) -> None:
         self._state, self._courier_id, self._now_us = state, courier_id, now_us
         courier, number = state.couriers[courier_id], state.courier_index[courier_id]
-        began_us = min((micros(state.jobs[job_id].assign_time) for job_id in courier.job_ids), default=now_us)
+        began_us = self._began_us = min(
+            (micros(state.jobs[job_id].assign_time) for job_id in courier.job_ids), default=now_us
+        )
         # A job that has come back after a silence is older than the shift.
         seen = self.seen = trail_of(state, courier_id, min(micros(courier.online_time), began_us) // 1000 * 1000)
+        self._sent_us = seen.times_us
         if (logged_us := state.columns.position_us.item(number)) < seen.times_us.min(initial=now_us):
             seen = seen.with_position(logged_us, *state.columns.last_point(number))  # a restart loses the trail
         reading = self.reading = copied(state.clocks[courier_id].odometer or events_pb.OdometerReading())
@@ -87,9 +92,14 @@ class Odometer:
         """Return whether the courier has moved since they accepted a job."""
         return self._since(micros(job.assign_time)).metres > 0
 
+    def unshown_us(self, from_us: int, until_us: int) -> int:
+        """Return the time between two times that lies in long gaps. Time before the trail begins is not a gap."""
+        gaps = pairwise([*self._sent_us.tolist(), until_us])
+        return sum(max(min(end_us, until_us) - max(at_us + LONGEST_GAP_US, from_us), 0) for at_us, end_us in gaps)
+
     def draw(self, job: job_pb.Job, amount: int) -> int:
         """Use up the distance and time that earn an amount for a job. Return how much of it they earn (minor units)."""
-        metres, seconds = (max(value, 0) for value in self._unused(micros(job.assign_time)))
+        metres, seconds = self._unused(micros(job.assign_time))
 
         def earned(share: int) -> int:
             return _worth(self._state, job, metres * share // BASIS_POINTS, seconds * share // BASIS_POINTS)
@@ -100,10 +110,14 @@ class Odometer:
         return amount if amount <= (1 + MARGIN) * earned(needed) else earned(needed)
 
     def _unused(self, since_us: int) -> tuple[int, int]:
-        """Return the metres and seconds that no job has used, and at most those since a time."""
+        """Return the metres and seconds that no job has used, and at most those since a time.
+
+        A restart or a new shift loses the newest positions. If a job has used them, later jobs do not owe them.
+        """
         most, total, reading = self._since(since_us), self.total, self.reading
-        return min(total.metres - reading.used_metres, most.metres), min(
-            total.seconds - reading.used_seconds, most.seconds
+        return (
+            max(min(total.metres - reading.used_metres, most.metres), 0),
+            max(min(total.seconds - reading.used_seconds, most.seconds), 0),
         )
 
     def _since(self, since_us: int) -> Shown:
@@ -115,16 +129,17 @@ class Odometer:
         return shown._replace(seconds=min(shown.seconds, (self._now_us - since_us) // SECOND))
 
     def _follow(self, seen: Sightings, metres: int = 0, seconds: int = 0) -> Iterator[Shown]:
-        """Yield the sums at each position that is JITTER_M from the last such one, and then the sums up to now.
+        """Yield the sums at each position that is JITTER_M or STILL_US from the last such one, and then up to now.
 
-        A jump that is too fast for a vehicle adds no distance.
+        Before the first job, each position is such a one. A jump that is too fast for a vehicle adds no distance.
         """
         times_us, latitudes, longitudes = seen.times_us.tolist(), seen.latitudes, seen.longitudes
         apart_m = reach_of(self._state.policy).metres(latitudes[:, None], longitudes[:, None], latitudes, longitudes)
         points, last = list(zip(latitudes.tolist(), longitudes.tolist(), strict=True)), 0
         for index, (at_us, next_us) in enumerate(pairwise([*times_us, self._now_us])):
-            if (straight_m := apart_m.item(last, index)) >= JITTER_M:
-                if straight_m <= FASTEST_MPS * (at_us - times_us[last]) / SECOND:
+            is_due = at_us < self._began_us or at_us - times_us[last] >= STILL_US
+            if (straight_m := apart_m.item(last, index)) >= JITTER_M or is_due:
+                if JITTER_M <= straight_m <= FASTEST_MPS * (at_us - times_us[last]) / SECOND:
                     road_m = route_metres(self._state, self._courier_id, points[last], points[index])
                     metres += round(min(max(road_m, straight_m), MOST_CIRCUITY * straight_m))
                 last = index

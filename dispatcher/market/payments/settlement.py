@@ -45,6 +45,8 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 
     A market without phones, such as a replay, knows what its couriers do, and holds nothing.
     """
+    if state.interrupted or state.reported_late:
+        _deduct_advances(state, drafts)
     if state.phones is None:
         return
     events = list(drafts.events)
@@ -64,6 +66,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
             case events_pb.JobReleased():
                 trail = JobTrail(state, state.jobs[body.job_id], odometer(body.courier_id), now_us)
                 body.unproven_basis_points = _unproven(trail.finding())
+                body.odometer.CopyFrom(odometer(body.courier_id).reading)
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
                 if not body.occurred.by_operator:  # an operator who records the end vouches for the whole job
                     hold = _settle_job(state, body, odometer(body.courier_id), now_us, by_operator=by_operator)
@@ -82,6 +85,15 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 
 
 # --- Jobs
+
+
+def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
+    """Lower the pay of each job that ends by what its courier has got for late reports before it came back to them."""
+    for event in drafts.events:
+        body = getattr(event, event.WhichOneof("body"))
+        kept = state.kept_job(body.job_id, body.courier_id) if isinstance(body, Settling) else None
+        if kept and (paid := min(kept.advance_minor_units, ledger.earned_amount(body.postings, body.courier_id))):
+            body.postings.MergeFrom(ledger.late_work(state.jobs[body.job_id], body.courier_id, 0, paid, 0, 0))
 
 
 @dataclass(slots=True)
@@ -212,7 +224,7 @@ def _check_fare(
     if bill.withhold(record.absent_pay_minor_units, record.absent_fare_minor_units, WAITING):
         _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_WAITING, span(record.absent))
     # Only the courier says that nobody was there.
-    is_shown = by_operator or (is_done and finding.share == 1 and _has_paused(job, at_us))
+    is_shown = by_operator or (is_done and (finding.share == 1 or trail.is_next_door()) and _has_paused(job, at_us))
     if not is_shown and bill.withhold(job.follow_up.pay_minor_units, job.follow_up.fare_minor_units if is_done else 0):
         _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0)
     if isinstance(body, events_pb.JobFailed) and not by_operator:

@@ -95,7 +95,9 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         if not offered.handed_over:
             job.state = lifecycle.ASSIGNED
             job.assign_time.CopyFrom(offer.first_accept_time if offer.HasField("first_accept_time") else event.time)
-        state.interrupted.pop((job.job_id, courier.courier_id), None)
+        key = job.job_id, courier.courier_id
+        if key in state.interrupted and (offered.handed_over or not state.interrupted[key].advance_minor_units):
+            del state.interrupted[key]
         job.pay.CopyFrom(offered.pay)
         job.was_reserved = bool(offer.reservation_offer_id)
     accepted = [offered.job_id for offered in offer.jobs]

@@ -306,8 +306,10 @@ class Clock:
             self.unshown_metres = saturated(self.unshown_metres + metres)
 
     def unshown_at(self, odometer_metres: int) -> int:
-        """Return ``unshown_metres`` for a later reading of the odometer."""
-        return 0 if self.odometer is None else saturated(self.unshown_metres + self.odometer.metres - odometer_metres)
+        """Return ``unshown_metres`` for a later reading of the odometer. The first one covers only open jobs."""
+        if self.odometer is None:
+            return self.unchecked_metres - odometer_metres
+        return saturated(self.unshown_metres + self.odometer.metres - odometer_metres)
 
     def end_job(self, unproven_basis_points: int) -> None:
         """Count a share of the engaged time and distance since the last job as unproven."""

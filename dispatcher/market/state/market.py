@@ -308,7 +308,8 @@ class MarketState:
         key = kept.job_id, kept.courier_id
         for records in (self.interrupted, self.reported_late):
             records.pop(key, None)
-        (self.reported_late if kept.waiting else self.interrupted)[key] = kept
+        needs_decision = any(report.step != courier_pb.PROGRESS_STEP_ARRIVED for report in kept.waiting)
+        (self.reported_late if needs_decision else self.interrupted)[key] = kept
 
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""
@@ -468,9 +469,12 @@ class MarketState:
         """Return when a queued job expires, in market time, or NEVER.
 
         A job expires once nobody can meet its hard windows. A ride also expires when it has waited too long.
+        A delivery stays until a last offer can be answered, whether or not there is one.
         """
-        last_us = max(micros(job.queue_time), self.patience[job.job_id].last_chance_us) + self.least_wait_us
-        return min(last_us, self.long_wait_us(job) if job.kind == types_pb.JOB_KIND_RIDE else NEVER)
+        last_us = max(micros(job.queue_time), self.patience[job.job_id].last_chance_us)
+        if job.kind == types_pb.JOB_KIND_RIDE:
+            return min(last_us + self.least_wait_us, self.long_wait_us(job))
+        return min(last_us + max(self.least_wait_us, span(self.policy.offers.time_to_answer)), NEVER)
 
     def push_wait_limit(self, job: job_pb.Job) -> None:
         """Add the deadline at which a queued job expires, if it has one."""

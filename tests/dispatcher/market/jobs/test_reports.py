@@ -21,6 +21,7 @@ from dispatcher.core.times import timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.stops import DROPOFF_ID
 from dispatcher.market.jobs.reports import MOST_VERSIONS
 from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
 from gig.v1 import events_pb2 as events_pb
@@ -255,3 +256,50 @@ def test_a_late_report_corrects_the_cash_that_an_operator_has_assumed() -> None:
     shop.progress("COMPLETED", **took(3000))
     shop.desk("accept_report")
     assert (paid(shop), shop.cash(), shop.row.stops[-1].cash_taken.minor_units) == (before, (3300, 0), 3000)
+
+
+@pytest.mark.parametrize("desk_is_first", [False, True])
+@pytest.mark.parametrize("amount", [None, 3500])
+def test_a_delivery_after_a_refused_attempt_ends_the_job_and_its_cash_counts_once(amount, desk_is_first) -> None:
+    shop = Shop()
+    shop.progress("PICKED_UP")
+    shop.wait(900)
+    shop.progress("FAILED", nobody_there=True)
+    shop.progress("TRY_AGAIN")
+    shop.progress("FAILED", nobody_there=True)
+    with pytest.raises(WrongState, match="ask an operator"):
+        shop.progress("TRY_AGAIN")
+    shop.progress("COMPLETED", stop=DROPOFF_ID, **took(amount))
+    if desk_is_first:
+        shop.desk("record_step", completion={"step": "PROGRESS_STEP_TRY_AGAIN"})
+        shop.progress("COMPLETED")
+    shop.desk("accept_report")
+    assert (shop.state(), shop.courier_state(), shop.cash()) == ("COMPLETED", "FREE", (3800, 0))
+    assert (paid(shop)["bo"], paid(shop)["ann"]) == (shop.pay, shop.fare)
+
+
+@pytest.mark.parametrize("end", ["COMPLETED", "FAILED", "late"])
+def test_accepted_work_is_paid_once_if_the_job_comes_back_to_its_courier(end: str) -> None:
+    shop = Shop()
+    shop.desk("unassign_job")
+    shop.progress("COMPLETED", stop=1)
+    shop.desk("accept_report")
+    assert 0 < paid(shop)["bo"] < shop.pay
+    assign(shop, mode=AGREED, accepted_violations=["excluded"])
+    if end == "late":
+        shop.desk("unassign_job")
+        shop.progress("COMPLETED")
+        shop.desk("accept_report")
+    else:
+        shop.progress("PICKED_UP")
+        shop.progress(end)
+    assert (paid(shop)["bo"], shop.cash()) == (shop.pay, (300 if end == "FAILED" else 3800, 0))
+
+
+def test_a_late_arrival_reaches_the_desk_only_with_a_further_report() -> None:
+    shop = Shop()
+    shop.desk("cancel_job")
+    assert shop.progress("ARRIVED")
+    assert not queries.late_reports(shop.market)
+    shop.progress("PICKED_UP")
+    assert [len(one.waiting) for one in queries.late_reports(shop.market)] == [2]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import accumulate
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -100,3 +101,69 @@ def test_jobs_that_share_a_drive_share_its_pay_and_the_rest_is_held(jobs: int, h
     assert pay <= paid < 2 * pay
     assert paid + bench.held() == jobs * pay
     bench.check_replays()
+
+
+def give(bench: PhoneBench, job_id: str = "job", **more: object) -> None:
+    bench.place(job_id, **more)
+    assign(bench, job_id, mode=AGREED, accepted_violations=["promise", "reach"])
+
+
+@pytest.mark.parametrize(("steps", "gap_s"), [("ARRIVED FAILED", 0), ("PICKED_UP COMPLETED", 0), ("FAILED", 18_000)])
+def test_the_floor_of_a_period_holds_the_miles_and_hours_that_no_position_shows(steps: str, gap_s: int) -> None:
+    bench = PhoneBench(policy.load("prop22"))
+    bench.online()
+    give(bench, pickup=north(80_000), dropoff=north(80_100))
+    bench.stay(130)
+    bench.drive(north(210), 130)
+    bench.wait(gap_s)
+    for step in steps.split():
+        bench.progress(step)
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
+    bench.wait(15 * 86_400)
+    paid, charged = bench.balances()
+    assert paid - charged < 500 < bench.held()
+    bench.check_replays()
+
+
+@pytest.mark.parametrize(("idle_s", "restarts"), [(9000, False), (3600, True)])
+def test_a_long_wait_for_work_takes_nothing_from_the_floor_of_a_slow_ride(idle_s: int, restarts: bool) -> None:
+    bench = PhoneBench(policy.load("nyc-tlc"))
+    bench.online()
+    for _ in range(idle_s // 600):
+        bench.stay(600)
+    give(bench, dropoff=north(2000))
+    bench.progress("PICKED_UP")
+    if restarts:
+        bench.restart()
+    bench.drive(north(2000), 2400)
+    bench.progress("COMPLETED")
+    assert bench.reviews() == []
+
+
+def test_a_shift_owes_nothing_for_the_last_metres_of_the_shift_before() -> None:
+    bench = PhoneBench(policy.load("plain"))
+    for job_id, metres in ("long", 5000), ("short", 1000):
+        bench.online()
+        give(bench, job_id, dropoff=north(metres))
+        bench.progress("PICKED_UP", job_id)
+        bench.drive(north(metres), metres / 8)
+        bench.progress("FAILED", job_id)
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
+        bench.wait(40_000)
+    assert bench.reviews() == []
+
+
+def test_a_return_from_next_door_meets_no_review() -> None:
+    chosen = policy.load("plain")
+    for tariff in (*chosen.fares, *chosen.pays):
+        tariff.minimum = 0
+    bench = PhoneBench(chosen)
+    bench.online()
+    give(bench, kind=DELIVERY, dropoff=north(150))
+    bench.progress("PICKED_UP")
+    ride(bench, north(150))
+    bench.progress("FAILED", nobody_there=True)
+    ride(bench, HERE)
+    bench.progress("COMPLETED")
+    assert bench.job().follow_up.pay_minor_units > 0
+    assert bench.reviews() == []

@@ -51,7 +51,7 @@ def test_only_a_hard_window_refuses_a_late_courier_and_ends_the_job(name: str, w
     bench.place(kind=kind, **window(where, 600, hard=hard))
     bench.round()
     assert bench.state() == ("QUEUED" if hard else "OFFERED")
-    bench.wait(610)
+    bench.wait(620 if kind == DELIVERY else 610)  # a delivery stays for the time to answer
     assert bench.state() == ("EXPIRED" if hard else "QUEUED")
 
 
