@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import asyncpg
 
@@ -16,12 +17,15 @@ from dispatcher.core.events import paid_for
 from dispatcher.core.times import micros
 from dispatcher.log.sql import query
 from dispatcher.log.store import moment
-from dispatcher.money.months import AMOUNTS, Month, amounts_of
+from dispatcher.money.months import AMOUNTS, Month, amounts_of, month_of
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import months_pb2 as months_pb
 
 # --- Write
+
+# How far back an entry without a month pays open months.
+EARLIER_MONTHS = 24
 
 
 @dataclass(slots=True)
@@ -41,14 +45,27 @@ class Entries:
             self.rows.append((*key, *(saturated(amounts[name]) for name in AMOUNTS)))
             by = event.sequence, time, person_id, account
             if about.reversed_sequence:
-                self.settlements.append(
-                    ("reverse_entry", (event.sequence, about.reversed_sequence, person_id, account))
-                )
+                self.settlements.append(("reverse_entry", (*by, about.reversed_sequence, settled.month)))
             elif settled.last_sequence:
                 month = settled.month, moment(micros(settled.start_time)), moment(micros(settled.end_time))
                 self.settlements.append(("settle_period", (*by, *month, settled.last_sequence)))
             elif not settled.month and about.direction:
+                if about.time_zone:
+                    earlier = _earlier_months(ZoneInfo(about.time_zone), micros(event.time))
+                    self.settlements.append(("pay_earlier_months", (*by, *earlier)))
                 self.settlements.append(("settle_account", by))
+
+
+def _earlier_months(zone: ZoneInfo, now_us: int) -> tuple[list[Any], ...]:
+    """Return the names, the starts and the ends of the months before the present one."""
+    months = [month_of("", zone, month_of("", zone, now_us).start_us - 1)]
+    while len(months) < EARLIER_MONTHS:
+        months.append(month_of("", zone, months[-1].start_us - 1))
+    return (
+        [one.name for one in months],
+        [moment(one.start_us) for one in months],
+        [moment(one.end_us) for one in months],
+    )
 
 
 # --- Read

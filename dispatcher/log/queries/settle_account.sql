@@ -13,5 +13,5 @@ WITH entries AS (
 UPDATE account_entry SET settle_sequence = $2, settle_time = $3
 WHERE market_id = $1 AND (sequence, line) IN (
     SELECT sequence, line FROM entries, covered
-    WHERE last_sequence IS NOT NULL AND (is_payment OR sequence <= last_sequence)
+    WHERE (last_sequence IS NOT NULL AND (is_payment OR sequence <= last_sequence)) OR (SELECT sum(amount) FROM entries) = 0
 )

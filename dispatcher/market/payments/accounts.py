@@ -78,7 +78,7 @@ def settle_account(state: MarketState, request: SettleAccountRequest, context: C
     balances = accounts.balances_of(state.balances, request.person_id)
     if not balances:
         raise WrongState("NOTHING_TO_SETTLE", f"{request.person_id!r} has no open account", person_id=request.person_id)
-    return _record_entry(context, request, balances, state.policy.currency_code, "minor_units")
+    return _record_entry(state, context, request, balances, "minor_units")
 
 
 @decides(commands.SettleMonth)
@@ -117,21 +117,22 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
             last_sequence=max(one.last_sequence for one in periods.values()),
         )
         balances = Counter({account: sign_of(account) * one.minor_units for account, one in periods.items()})
-        _record_entry(context, entry, balances, currency, f"periods[{number}].part_minor_units", settled)
+        _record_entry(state, context, entry, balances, f"periods[{number}].part_minor_units", settled)
     return ""
 
 
 def _record_entry(
+    state: MarketState,
     drafts: Drafts,
     entry: SettleAccountRequest,
     balances: Counter[types_pb.Account],
-    currency: str,
     amount_field: str,
     month: months_pb.SettledMonth | None = None,
 ) -> str:
     """Draft an entry if the person's open ``balances`` cover it. ``amount_field``: the amount's name in the request."""
     if entry.release and entry.net:
         raise InvalidField("net", "cannot be combined with release: choose one")
+    currency = state.policy.currency_code
     kind, line = _KINDS[entry.release, entry.net]
     for field in ("account", "direction", "minor_units"):
         if not getattr(entry, field):
@@ -167,6 +168,7 @@ def _record_entry(
         account=entry.account,
         direction=entry.direction,
         settled_month=month,
+        time_zone="" if month else state.time_zone.key,
     )
 
 

@@ -28,7 +28,7 @@ from services.worker.methods import months
 from tests.services.served.coop import MONTHS, OLU, ZONE, Coop
 from tests.services.served.test_held_money import decide
 from tests.sizes import costly
-from tests.support.accounts import payment_of
+from tests.support.accounts import open_balances, payment_of
 from tests.support.kit import intervention
 from tests.support.signing import WALLET
 
@@ -206,6 +206,39 @@ async def test_payments_without_a_month_settle_the_oldest_amounts_that_they_cove
         await here.pay("shop", 0 if is_whole else october - 100)
         left = [(await here.olu.month(month, "shop")).totals[0].amounts.open for month in MONTHS[:2]]
         assert left == [0, 0 if is_whole else november]
+
+
+@pytest.mark.parametrize(
+    ("amount", "more", "left"),
+    [
+        (30, {}, [70, 100, 100]),
+        (130, {"release": True}, [0, 70, 100]),
+        (230, {"net": True}, [0, 0, 70]),
+        (300, {}, [0, 0, 0]),
+    ],
+)
+async def test_no_month_asks_again_for_cash_that_was_handed_in_later(coop, pool, amount, more, left) -> None:
+    async def cash_by_month() -> list[int]:
+        return [(await here.olu.month(month, "bo")).totals[-1].amounts.open for month in MONTHS[:3]]
+
+    async with coop() as here:
+        for month in MONTHS[:3]:
+            await here.go_to(month)
+            await here.serve(collect_minor_units=100)
+        market, market_id = here.market.host.market, here.market.host.market_id
+        await here.olu.call(payment_of(queries.open_accounts(market)["bo"][COURIER_CASH], amount, **more))
+        assert await cash_by_month() == left
+        entry = (await here.olu.call(ListMonthLinesRequest(month="2027-10", person_id="bo"))).lines[-1]
+        await here.olu.call(ReverseEntryRequest(person_id="bo", sequence=entry.entry_sequence, reason="too early"))
+        assert (await cash_by_month(), await settled_periods(here)) == ([100] * 3, set())
+        await here.olu.call(payment_of(queries.open_accounts(market)["bo"][COURIER_CASH], amount, **more))
+        await here.settle("2027-10", "bo")
+        assert await cash_by_month() == [0, *left[1:]]
+        assert open_balances(market).get(("bo", COURIER_CASH), 0) == -sum(left[1:])
+    # The same events, applied to the tables once more, change no amount.
+    await pool.execute("UPDATE projection SET sequence = 0 WHERE market_id = $1", market_id)
+    async with coop(market_id=market_id) as here:
+        assert await cash_by_month() == [0, *left[1:]]
 
 
 @pytest.mark.parametrize("kind", ["payment", "release", "net", "without a month"])
