@@ -86,6 +86,16 @@ INTERVENTIONS = complete(
     numbers_of(pb.InterventionKind),
     "sentences about interventions of operators",
 )
+# Recorded steps that change what the courier does next, by the step and whether it has another address.
+_CHOICES = {
+    (courier_pb.PROGRESS_STEP_TRY_AGAIN, False): N_("An operator chose a second attempt for job {jobs}."),
+    (courier_pb.PROGRESS_STEP_TRY_AGAIN, True): N_("An operator chose to deliver job {jobs} to another address."),
+    (courier_pb.PROGRESS_STEP_RETURN, False): N_("An operator chose to return the goods of job {jobs}."),
+    (courier_pb.PROGRESS_STEP_RETURN, True): N_(
+        "An operator chose to return the goods of job {jobs} to another address."
+    ),
+    (courier_pb.PROGRESS_STEP_FAILED, False): N_("An operator ended job {jobs} without a return."),
+}
 
 
 # The beginnings of sentences about a price.
@@ -280,7 +290,7 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     about = body.intervention
     settled = next(iter(body.postings.transfers), types_pb.Posting())
     did = language.gettext(
-        INTERVENTIONS[about.kind],
+        _CHOICES.get((about.step, about.has_new_place), INTERVENTIONS[about.kind]),
         jobs=", ".join(about.job_ids),
         notice=about.notice,
         stop=stop_name(about.stop, about.stop_id, language),

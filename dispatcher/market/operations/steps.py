@@ -58,7 +58,16 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     previous_us = previous_step_us(job)
     at_us = _checked_time(state, done, previous_us, context.now_us)
     kind = pb.INTERVENTION_KIND_COMPLETE_JOB if is_end else pb.INTERVENTION_KIND_RECORD_STEP
-    record(context, kind, request, **about_job(job), stop=report.stop.purpose, stop_id=report.stop.stop_id)
+    record(
+        context,
+        kind,
+        request,
+        **about_job(job),
+        stop=report.stop.purpose,
+        stop_id=report.stop.stop_id,
+        step=None if step == FAILED and (done.nobody_there or done.stop) else step,
+        has_new_place=done.HasField("place"),
+    )
     job = with_cash(state, job, report, at_us, context, "completion")
     if step in lifecycle.FOLLOW_UP_STEPS:
         choose_follow_up(state, job, report.stop, progress, lifecycle.OPERATOR, at_us, context)

@@ -123,7 +123,7 @@ def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
 
 def _reported_late(body: events_pb.WorkReportedLate) -> CourierMessage:
     text = f"Your report about job {body.job_id} waits for the desk, because the job had changed or left you."
-    return body.courier_id, Message(notice=courier_pb.Notice(text=text))
+    return body.courier_id, Message(notice=courier_pb.Notice(text=text, waiting_report_job_id=body.job_id))
 
 
 def _standing_changed(body: events_pb.StandingChanged) -> CourierMessage:

@@ -10,6 +10,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain import sentences
 from dispatcher.market import Market
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.money.accounts import COURIER_CASH
@@ -18,8 +19,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import GoOfflineRequest
+from tests.dispatcher.market.changes.helpers import aboard
 from tests.support.accounts import open_balances
-from tests.support.kit import HERE, THERE, Bench, intervention, stop
+from tests.support.kit import HERE, THERE, Bench, intervention, place_at, stop
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign
 from tests.support.phones import PhoneBench, between
@@ -193,3 +195,26 @@ def test_a_job_does_not_return_to_a_courier_who_has_been_erased() -> None:
     bench.market.rename_person(Erased("bo", "erased-0123456789abcdef", frozenset()), Touched())
     with pytest.raises(WrongState, match="has no courier"):
         record(bench)
+
+
+@pytest.mark.parametrize(
+    ("step", "more", "sentence"),
+    [
+        ("TRY_AGAIN", {}, "chose a second attempt"),
+        ("TRY_AGAIN", {"place": place_at(MIDDLE)}, "chose to deliver job job to another address."),
+        ("RETURN", {}, "chose to return the goods of job job."),
+        ("RETURN", {"place": place_at(MIDDLE)}, "chose to return the goods of job job to another address."),
+        ("FAILED", {}, "ended job job without a return."),
+    ],
+)
+def test_the_courier_reads_what_the_desk_chose_after_nobody_was_there(step: str, more: dict, sentence: str) -> None:
+    bench = aboard("SECOND_ATTEMPT")
+
+    def explained(step: str, **fields: object) -> str:
+        events = bench.do(
+            intervention("record_step", "job", completion={"step": f"PROGRESS_STEP_{step}", **fields}, **BY)
+        )
+        return sentences.intervention(events[0].operator_acted)
+
+    assert "recorded a step" in explained("FAILED", nobody_there=True)
+    assert sentence in explained(step, **more)

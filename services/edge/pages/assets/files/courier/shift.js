@@ -135,13 +135,16 @@ const explained = (decisionId) =>
     () => undefined,
   );
 
-async function showNotice({ text, decisionId, device }) {
+async function showNotice({ text, decisionId, device, waitingReportJobId: job }) {
   if (device?.trouble === "DEVICE_TROUBLE_OTHER_PHONE")
     notify(gettext("Another phone was connected for you. If it is not yours, call an operator."), "warn");
   if (device) return; // GetCourier says whether the position is too old
   // A notice about a review or a rating says something else than its decision.
   const decision = decisionId ? await explained(decisionId) : undefined;
-  const sentence = decision && !decision.review && !decision.rating ? decision.sentence : text;
+  const plain = job
+    ? gettext("Your report about job {job} waits for the desk, because the job had changed or left you.", { job })
+    : text;
+  const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
   if (sentence === "You are offline now.") return; // showLosses says it, unless the courier has asked for it
   const readable = state.numbers.reduce(
     (all, [jobId, number]) => all.replaceAll(jobId, `#${number}`),
