@@ -108,8 +108,10 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
         )
         await expect(earned.locator("tbody .open")).to_have_text(f"${pay - 1:.2f}")
         await expect(held.locator(".badge")).to_contain_text("settled")
+        # The second half of a double click meets a button that has taken the place of the first.
+        await earned.get_by_role("button", name="Mark as settled").dispatch_event("click", {"detail": 2})
         await held.get_by_role("button", name="bo").click()
-        await page.get_by_role("row", name="Cash box").get_by_role("button", name="Reverse").click()
+        await page.get_by_role("row", name="Cash box").get_by_role("button", name="Reverse -$34.00").click()
         await page.get_by_role("dialog").get_by_label("Reason").fill("it was another courier")
         await check_accessible(page)
         await page.get_by_role("button", name="Confirm").click()

@@ -84,8 +84,10 @@ export async function openPeriod(month, period, reload) {
 }
 
 /** Return the button that reverses the entry of a line, if it can be reversed. */
-function reversalOf({ personId, entrySequence: sequence, reversed }, close, reload) {
+function reversalOf({ personId, entrySequence: sequence, reversed, amounts }, close, reload) {
   if (reversed) return badge(gettext("reversed"));
+  // A narrow screen hides the columns of these amounts.
+  const amount = amountText(amounts.payments ?? amounts.writeOffs ?? amounts.netted);
   const askForReason = () => {
     const error = errorLine();
     const reason = el("input", { required: true, maxlength: 400, autofocus: true });
@@ -115,7 +117,7 @@ function reversalOf({ personId, entrySequence: sequence, reversed }, close, relo
       "narrow",
     );
   };
-  return sequence ? button(gettext("Reverse"), askForReason, { class: "small" }) : "";
+  return sequence ? button(gettext("Reverse {amount}", { amount }), askForReason, { class: "small" }) : "";
 }
 
 function paymentForm(month, period, close, reload) {

@@ -132,6 +132,20 @@ export function attempting(line, work) {
   };
 }
 
+// A click can put another button under the mouse. The second half of a double click must not press that one.
+let clicked = null;
+addEventListener(
+  "click",
+  (event) => {
+    const control = event.target.closest("button");
+    if (event.detail < 2) clicked = control;
+    if (!control || control === clicked || event.pointerType === "touch") return;
+    event.preventDefault();
+    event.stopPropagation();
+  },
+  { capture: true },
+);
+
 let dialogs = 0;
 
 /** Open a modal dialog, which leaves the page when it closes. ``size``: narrow, wide or empty. Returns the element. */
