@@ -130,6 +130,7 @@ def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event, paid: t
         advance_minor_units=earlier.advance_minor_units,
         recorded=recorded_stops(job),
         waiting=earlier.waiting,
+        client_id=earlier.client_id,
         refused=earlier.refused,
     )
     state.keep_job(kept)
@@ -142,6 +143,7 @@ def work_reported_late(state: MarketState, event: Event) -> None:
     )
     kept.waiting.extend(body.reports)
     kept.time.CopyFrom(event.time)
+    kept.client_id = body.client_id
     state.keep_job(kept)
 
 

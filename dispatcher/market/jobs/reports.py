@@ -156,5 +156,6 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
         late = events_pb.WorkReportedLate(
             job_id=job.job_id, courier_id=courier_id, reports=with_skipped(job, part, report), reason=progress.reason
         )
+        late.client_id = job.client_id
         context.add(work_reported_late=late)
     return True

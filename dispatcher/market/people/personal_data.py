@@ -95,9 +95,8 @@ def check_erasable(state: MarketState, person: str) -> None:
     if reserved is not None:
         text = f"job {reserved!r} is reserved for you: give it back first"
         raise WrongState("RESERVED_JOB", text, job_id=reserved)
-    for job_id, courier_id in state.reported_late:
-        if person == courier_id or (job_id in state.jobs and state.jobs[job_id].client_id == person):
-            raise WrongState(OPEN_ACCOUNT, "a late report can still change your account: an operator must decide first")
+    if any(person in (kept.courier_id, kept.client_id) for kept in state.reported_late.values()):
+        raise WrongState(OPEN_ACCOUNT, "a late report can still change your account: an operator must decide first")
     if person in state.balances or (state.policy.payments.on_account and _has_held_money(state, person)):
         raise WrongState(OPEN_ACCOUNT, "your account is open: an operator must settle or release it first")
     check_not_reviewed(state, person)

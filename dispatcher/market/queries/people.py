@@ -258,7 +258,8 @@ def balance(market: Market, person_id: str) -> types_pb.PersonBalance:
         reason = (
             f"Your data is erased once an operator has settled or released your account: you {owed}."
             if found.accounts
-            else "Nothing is due. Your data is erased once no shift, job, series, review or held money concerns you."
+            else "Nothing is due. Your data is erased once no shift, job, late report, series, review or held money "
+            "concerns you."
         )
         found.postponed_erasure.CopyFrom(
             types_pb.PostponedErasure(request_time=postponed.request_time, due_time=postponed.due_time, reason=reason)

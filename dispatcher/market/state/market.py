@@ -309,6 +309,8 @@ class MarketState:
         for records in (self.interrupted, self.reported_late):
             records.pop(key, None)
         needs_decision = any(report.step != courier_pb.PROGRESS_STEP_ARRIVED for report in kept.waiting)
+        if not needs_decision:
+            kept.ClearField("client_id")
         (self.reported_late if needs_decision else self.interrupted)[key] = kept
 
     def courier(self, courier_id: str) -> courier_pb.Courier:

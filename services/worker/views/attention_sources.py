@@ -178,7 +178,7 @@ def postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
         next_step = (
             "Settle or release the account at the desk, and the erasure follows."
             if account.accounts
-            else "The erasure follows once no shift, job, series, review or held money concerns the person."
+            else "The erasure follows once no shift, job, late report, series, review or held money concerns them."
         )
         yield pb.AttentionItem(
             id=market.derived_id("postponed erasure", person_id),

@@ -10,7 +10,7 @@ from gig.v1 import job_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.pay_service_pb2 import GetStatementRequest
-from services.client import AsyncOperatorClient
+from services.client import AsyncOperatorClient, AsyncRiderClient
 from tests.support.hand_market import hand_market
 from tests.support.kit import HERE
 from tests.support.signing import WALLET
@@ -44,6 +44,9 @@ async def test_a_late_delivery_waits_for_the_desk_and_then_counts(pool, postgres
             assert (await market.couriers.ReportProgress(report)).waits_for_desk
         (item,) = await market.attention(oversight_pb.ATTENTION_KIND_LATE_REPORT)
         assert "Cash taken: $35.00" in item.sentence
+        if kind == pb.INTERVENTION_KIND_CANCEL_JOB:
+            async with AsyncRiderClient(f"127.0.0.1:{market.port}", "shop", WALLET.token("client", "shop")) as shop:
+                assert "late report" in (await shop.erase_my_data()).postponed.reason
         await olu.intervene(pb.INTERVENTION_KIND_ACCEPT_REPORT, "the shop confirms it", job_ids=[job_id])
         job, statement = await olu.job(job_id), await olu.call(GetStatementRequest(worker_id="bo"))
         assert (job.state, job.courier_id, len(job.proofs)) == (job_pb2.JOB_STATE_COMPLETED, "bo", 1)
