@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from dispatcher.market.job_model.stops import key_of, keys_of
+from dispatcher.market.job_model.stops import PARCEL, key_of, keys_of
 from dispatcher.market.rounds.plan_checks import Plan, PlanProblem, PlanViolation
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -35,10 +35,12 @@ def changed_plan(state: MarketState, before: job_pb.Job, job: job_pb.Job, moved:
     known = _amounts(PlanProblem.holding(state, before, stops, moved, now_us).plan().broken)
     others = [stop for stop in stops if stop.job_id != job.job_id]
     own = keys_of(job)
+    # The return or second attempt of a parcel follows the rest of its tour.
+    is_last = job.goods == PARCEL and set(own).isdisjoint(stops)
     return PlanProblem.holding(state, job, [*others, *own], moved, now_us).best(
         orders(len(others), (len(own),), Insertion.INSERT, 0),
         lambda checked: _worse(checked, known),
-        _usual_order(courier, job.job_id, len(others), len(own)),
+        np.arange(len(others) + len(own)) if is_last else _usual_order(courier, job.job_id, len(others), len(own)),
         job.job_id,
     )
 

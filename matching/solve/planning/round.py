@@ -34,10 +34,11 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
     routed, unmatched = routed_pairs(problem, nearest), unmatched_cost(problem)
     eligible = candidates = candidates_of(nearest.search, routed)
     planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
-    shops, budget, door = parcels_by_shop(problem), nearest.search.round_budget, np.zeros(unmatched.size, np.int64)
+    shops, early = parcels_by_shop(problem)
+    budget, door = nearest.search.round_budget, np.zeros(unmatched.size, np.int64)
     if len(candidates):
         costs = RouteCosts(problem, budget.part(SEARCH_SHARE / (2 if shops else 1)))
-        is_searched = ~np.isin(candidates.job, np.concatenate([[], *shops]))
+        is_searched = ~np.isin(candidates.job, np.concatenate([early, *shops]))
         search = RouteSearch(costs, candidates.job[is_searched], candidates.courier[is_searched], unmatched)
         plan = search.run(planned if problem.planned is None else problem.planned)
         planned, is_offered = plan.courier, _add_offers(costs, plan, routed.edges)

@@ -7,11 +7,11 @@ high-performance VRP solver package", 2024, doi:10.1287/ijoc.2023.0055).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import count
 from typing import NamedTuple
 
 import numpy as np
 import pyvrp
+from pyvrp.stop import MaxIterations
 
 from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -30,8 +30,12 @@ MOST_PARCELS, MOST_COURIERS = 200, 12
 DOOR_S, MARGIN_S = 180.0, 600.0
 # With less spare time than this, a tour no longer waits for more parcels or for an idle courier.
 PRESSING_S = 1800.0
-# Costs in seconds of driving: of one more courier, of a second until they are at the shop, and of a parcel left out.
-COURIER_COST, WAITING_COST, LEFT_OUT_COST = 300, 0.2, 40_000
+# A parcel stays at its shop until this long before the window of its door begins, unless its trip takes longer.
+EARLY_S = 3600.0
+# Costs in seconds of driving: of one more courier, and of a second until they are at the shop.
+COURIER_COST, WAITING_COST = 300, 0.2
+# The cost of leaving out a parcel falls between these times until its deadline. A late parcel has the mean cost.
+LEFT_OUT_DUE_S, LEFT_OUT_COSTS = (5 * 3600, 12 * 3600), (40_000, 10_000)
 # PyVRP needs finite whole numbers.
 FOREVER_S = 10**7
 # The search has this many iterations for each parcel. An iteration works on at most NEIGHBOURS parcels.
@@ -50,18 +54,30 @@ class Tour(NamedTuple):
     is_due: bool
 
 
-def parcels_by_shop(problem: Problem) -> list[Ints]:
-    """Return the jobs that travel in tours, for each shop. Shops and their jobs are in the order of their deadlines."""
+def parcels_by_shop(problem: Problem) -> tuple[list[Ints], Ints]:
+    """Return the jobs that travel in tours, for each shop, and the parcels for which it is too early.
+
+    Shops and their jobs are in the order of their deadlines.
+    """
     jobs, stops = problem.jobs, problem.jobs.all_stops()
     parcels = np.flatnonzero(jobs.is_parcel & (stops.lengths == FEWEST_STOPS) & np.isinf(jobs.latest_pickup_s))
+    if not parcels.size:
+        return [], parcels
+    is_early = (stops.earliest_s[stops.first_stop[parcels] + 1] > EARLY_S) & (_waits_s(problem, parcels) > MARGIN_S)
+    early, parcels = parcels[is_early], parcels[~is_early]
     shops: dict[tuple[float, float], list[int]] = {}
     for job in parcels[jobs.due_in_s[parcels].argsort(kind="stable")].tolist():
         shops.setdefault((jobs.latitude[job], jobs.longitude[job]), []).append(job)
     return [
         own
         for own in map(np.array, shops.values())
-        if own.size >= FEWEST_PARCELS or _can_wait(problem, own, _spare_s(problem, own))
-    ]
+        if own.size >= FEWEST_PARCELS or _waits_s(problem, own).any() or _can_wait(problem, own, _spare_s(problem, own))
+    ], early
+
+
+def _waits_s(problem: Problem, jobs: Ints) -> Floats:
+    """Return how long each job would wait at its door after a direct trip that begins now."""
+    return problem.rides().at_pace(jobs, np.ones(jobs.size)).waits_s(np.zeros(jobs.size))
 
 
 def _spare_s(problem: Problem, jobs: Ints) -> float:
@@ -114,20 +130,17 @@ class TourPlanner:
         shop = all_jobs.latitude[jobs[:1]], all_jobs.longitude[jobs[:1]]
         approach_s = finite(problem.legs(couriers, self._latitude[couriers], self._longitude[couriers], *shop)[1])
         soonest = (self._free_s[couriers] + approach_s).argsort(kind="stable")[:MOST_COURIERS]
-        couriers, approach_s, iterations = couriers[soonest], approach_s[soonest], count()
-
-        def is_done(best_cost: float) -> bool:  # noqa: ARG001 (PyVRP names it)
-            budget.count(PARCEL_WORK * min(jobs.size, NEIGHBOURS))
-            return budget.is_spent or next(iterations) >= ITERATIONS * jobs.size
-
-        budget.count(LEG_WORK * couriers.size * jobs.size**2)
-        for route in pyvrp.solve(self._model(jobs, couriers, approach_s), is_done, collect_stats=False).best.routes():
+        couriers, approach_s = couriers[soonest], approach_s[soonest]
+        jobs = jobs[np.isin(jobs, self._eligible.job[np.isin(self._eligible.courier, couriers)])]
+        for route in self._solution(jobs, couriers, approach_s, budget).routes():
             doors = [door for door in route.schedule() if door.is_client()]
+            spare_s = min(route.slack(), _spare_s(problem, jobs[[door.idx for door in doors]]))
             doors = [door for door in doors if door.trip == doors[0].trip]
             courier, tour = couriers.item(route.vehicle_type()), jobs[[door.idx for door in doors]]
-            spare_s = min(route.slack(), _spare_s(problem, tour))
             is_free = not (self._has_tour[courier] or (self._is_busy[courier] and spare_s > PRESSING_S))
-            sets_off_s = max(all_jobs.ready_in_s[tour].max(), route.start_time() - self._free_s[courier])
+            # PyVRP starts late to avoid waiting. Do so only for the doors of this tour, and keep some spare time.
+            starts_s = route.start_time() - self._free_s[courier] - max(MARGIN_S - route.slack(), 0)
+            sets_off_s = max(all_jobs.ready_in_s[tour].max(), min(starts_s, _waits_s(problem, tour).max()))
             is_time = sets_off_s - approach_s[route.vehicle_type()] < problem.commitment.next_round_s + 1
             if is_due := bool(is_free and is_time and not _can_wait(problem, tour, spare_s)):
                 self._has_tour[courier], self._free_s[courier] = True, doors[-1].end_time
@@ -137,7 +150,22 @@ class TourPlanner:
                 )
             yield Tour(courier, tour, is_due)
 
-    def _model(self, jobs: Ints, couriers: Ints, approach_s: Floats) -> pyvrp.ProblemData:
+    def _solution(self, jobs: Ints, couriers: Ints, approach_s: Floats, budget: DeterministicTime) -> pyvrp.Solution:
+        """Return the best plan that the search finds for one shop.
+
+        PyVRP does not begin another trip for an optional parcel. So a short second search requires the planned parcels
+        and the most urgent of the others.
+        """
+        is_required = np.zeros(jobs.size, bool)
+        first = _search(self._model(jobs, couriers, approach_s, is_required), ITERATIONS * jobs.size, budget)
+        is_required[[door.idx for route in first.routes() for door in route.schedule() if door.is_client()]] = True
+        if is_required.all() or budget.is_spent:
+            return first
+        is_required[is_required.argmin()] = True
+        second = _search(self._model(jobs, couriers, approach_s, is_required), 2 * jobs.size, budget)
+        return second if second.is_feasible() else first
+
+    def _model(self, jobs: Ints, couriers: Ints, approach_s: Floats, is_required: Bools) -> pyvrp.ProblemData:
         """Return the problem of one shop. Each courier is a type of vehicle that can come back for more parcels."""
         problem, stops, arrival_s = self._problem, self._stops, self._free_s[couriers] + approach_s
         door, ready_s = stops.first_stop[jobs] + 1, problem.jobs.ready_in_s[jobs]
@@ -149,17 +177,21 @@ class TourPlanner:
             is_barred = ~np.isin(jobs, self._eligible.job[self._eligible.courier == courier])
             own_s[:, DOORS + np.flatnonzero(is_barred)], own_s[:, END] = np.inf, 0
             np.fill_diagonal(own_s, 0)
-        # A parcel that is late in any case has no deadline, or no tour would take it.
         soonest_s = (_whole(np.maximum(arrival_s[:, None], ready_s)) + _whole(legs_s[:, SHOP, DOORS:])).min(axis=0)
         soonest_s, due_s = np.maximum(soonest_s, stops.earliest_s[door]), np.minimum(stops.due_s, stops.latest_s)[door]
-        due_s = np.where(soonest_s > due_s, np.inf, np.where(soonest_s > due_s - 2 * MARGIN_S, due_s, due_s - MARGIN_S))
-        times = _whole(
-            np.column_stack([np.fmax(stops.service_s[door], DOOR_S), stops.earliest_s[door], due_s, ready_s])
+        is_late, margin_s = soonest_s > due_s, MARGIN_S * (soonest_s <= due_s - 2 * MARGIN_S)
+        left_out = np.where(is_late, np.mean(LEFT_OUT_COSTS), np.interp(due_s, LEFT_OUT_DUE_S, LEFT_OUT_COSTS))
+        # Parcels that are late in any case get a new deadline, which is near but leaves time for all of them.
+        due_s = np.where(is_late, soonest_s + MARGIN_S * (1 + is_late.sum()), due_s - margin_s)
+        terms = _whole(
+            np.column_stack([np.fmax(stops.service_s[door], DOOR_S), stops.earliest_s[door], due_s, ready_s, left_out])
         )
         clients = [
-            pyvrp.Client(DOORS + number, load, [], service_s, from_s, until_s, release_s, LEFT_OUT_COST, required=False)
-            for number, (load, (service_s, from_s, until_s, release_s)) in enumerate(
-                zip(stops.load[door - 1].tolist(), times.tolist(), strict=True)
+            pyvrp.Client(
+                DOORS + number, load, [], service_s, from_s, until_s, release_s, prize, is_required.item(number)
+            )
+            for number, (load, (service_s, from_s, until_s, release_s, prize)) in enumerate(
+                zip(stops.load[door - 1].tolist(), terms.tolist(), strict=True)
             )
         ]
         ends_s = np.minimum(problem.couriers.shift_left_s, problem.couriers.reserved_in_s - PRESSING_S)[couriers]
@@ -178,6 +210,14 @@ class TourPlanner:
         return pyvrp.ProblemData(
             locations, clients, [pyvrp.Depot(SHOP), pyvrp.Depot(END)], vehicles, matrices, matrices
         )
+
+
+def _search(model: pyvrp.ProblemData, iterations: int, budget: DeterministicTime) -> pyvrp.Solution:
+    """Return the best solution after the iterations, or after as many as the budget allows."""
+    work_s = PARCEL_WORK * min(model.num_clients, NEIGHBOURS)
+    iterations = int(np.clip(budget.left_s / work_s, 0, iterations))
+    budget.count(LEG_WORK * model.num_vehicles * model.num_clients**2 + work_s * iterations)
+    return pyvrp.solve(model, MaxIterations(iterations), collect_stats=False).best
 
 
 def _whole(seconds: Floats) -> Ints:

@@ -17,9 +17,10 @@ from dispatcher.market.job_model.stops import DROPOFF, PARCEL, PICKUP, key_of, p
 from geo.travel.models import one_great_circle_m
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from tests.sizes import costly
-from tests.support.kit import HERE, Bench, LatLng, north
+from tests.support.kit import HERE, Bench, LatLng, north, place_at
 from tests.support.logs import violations
 
 MEAL, EXPRESS = types_pb.GOODS_MEAL, types_pb.GOODS_EXPRESS
@@ -34,7 +35,7 @@ def market(*capacities: int) -> Bench:
 
 
 def order(bench: Bench, door: LatLng, due_s: int = 4 * 3600, **more: object) -> str:
-    job_id, due = f"job-{len(queries.jobs(bench.market))}", timestamp(bench.now + due_s * SECOND) if due_s else None
+    job_id, due = f"job-{len(bench.log)}", timestamp(bench.now + due_s * SECOND) if due_s else None
     return bench.place(job_id, kind=types_pb.JOB_KIND_DELIVERY, dropoff=door, dropoff_before=due, **more).job_id
 
 
@@ -119,6 +120,78 @@ def test_every_job_of_a_mixed_morning_arrives_and_those_with_time_to_spare_are_o
                     late[stop.job_id] = bench.now > micros(bench.job(stop.job_id).promise_time)
     assert sorted(late) == sorted(job_ids)
     assert not any(late[job_id] for job_id, job in zip(job_ids, jobs, strict=True) if job["due_s"] > 1500)
+    assert violations(bench.log) == []
+
+
+def test_parcels_whose_doors_open_later_stay_at_the_shop_and_then_leave_together() -> None:
+    bench = market(25)
+    soon = {order(bench, door, 7200) for door in circle(4)}
+    opens = timestamp(bench.now + 7 * 3600 * SECOND)
+    later = {order(bench, door, 8 * 3600, dropoff_after=opens) for door in (north(1000), north(1100))}
+    (tour,) = offers_after(bench, 900)
+    assert {job.job_id for job in tour.jobs} == soon
+    bench.answer(tour.offer_id)
+    for stop in tour.plan:
+        bench.progress("COMPLETED", stop.job_id, stop=stop.stop_id)
+    assert offers_after(bench, 3600) == offers_after(bench, 5 * 3600) == []
+    (tour,) = offers_after(bench, 2700)
+    assert {job.job_id for job in tour.jobs} == later
+
+
+def test_a_tour_leaves_with_time_to_spare_even_if_it_must_then_wait_at_a_door() -> None:
+    bench = market(25)
+    order(bench, north(1000), 900)
+    for door in north(1100), north(1200):
+        order(bench, door, dropoff_after=timestamp(bench.now + 1800 * SECOND))
+    assert offers_after(bench, 0) or offers_after(bench, 240)
+
+
+@pytest.mark.parametrize("due_s", [60, 1500])
+def test_a_late_or_urgent_parcel_does_not_wait_for_parcels_that_are_not_ready(due_s: int) -> None:
+    bench = market(25)
+    late = order(bench, north(3000), due_s)
+    for door in circle(3):
+        order(bench, door, pickup_after=timestamp(bench.now + 2000 * SECOND))
+    (tour,) = offers_after(bench, 0)
+    assert [job.job_id for job in tour.jobs] == [late]
+
+
+def test_the_last_tour_of_a_shift_prefers_parcels_for_today_to_nearer_ones_for_tomorrow() -> None:
+    bench = market()
+    online = {
+        "profile": {"vehicle_type": types_pb.VEHICLE_TYPE_CARGO_BIKE},
+        "position": place_at(HERE).position,
+        "shift_end": timestamp(bench.now + 1200 * SECOND),
+    }
+    bench.do(Command(GoOnlineRequest(courier_id="bo", online=online)))
+    today = {order(bench, north(2000 + number)) for number in range(3)}
+    for number in range(5):
+        order(bench, north(-500 - number), 24 * 3600)
+    (tour,) = offers_after(bench, 0)
+    assert {job.job_id for job in tour.jobs} == today
+
+
+def start_tour(bench: Bench) -> list[str]:
+    """Let a courier collect 20 parcels that are due in 8 h. Return them in the order of their doors."""
+    for door in circle(20):
+        order(bench, door, 8 * 3600)
+    (tour,) = offers_after(bench, 900)
+    bench.answer(tour.offer_id)
+    for stop in tour.plan[:20]:
+        bench.progress("PICKED_UP", stop.job_id)
+    return [stop.job_id for stop in tour.plan[20:]]
+
+
+@pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
+def test_a_tour_goes_on_after_nobody_was_at_a_door(follow_up: str) -> None:
+    text = f'extends = "parcels"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
+    bench = Bench(policy.parse(text, "test"))
+    bench.online(vehicle_type=types_pb.VEHICLE_TYPE_CARGO_BIKE)
+    missed, *others = start_tour(bench)
+    bench.progress("ARRIVED_AT_DROPOFF", missed)
+    bench.wait(900)
+    bench.progress("FAILED", missed, nobody_there=True)
+    assert [stop.job_id for stop in queries.courier(bench.market, "bo").plan] == [*others, missed]
     assert violations(bench.log) == []
 
 
