@@ -65,7 +65,7 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
         may_wait = ~here_or_later(routes >= costs.first_accepted)
         sets_off_s = np.where(may_wait, served_s - nodes.service_s[routes] - driving_s, sets_off_s)
     is_due = (sets_off_s < rule.next_round_s) | np.isin(routes, 2 * problem.expiring)
-    must = is_pickup & here_or_later(is_pickup & is_due)
+    must = is_pickup & here_or_later(is_pickup & is_due) if rule.wait_while_safe else is_pickup
     if sharing.one_pickup:
         # The pickups before the first drop-off are one visit.
         must = must[0] & np.logical_and.accumulate(is_pickup)

@@ -21,9 +21,10 @@ from matching.edges.costs import overdue_cost, return_s, time_price
 from matching.problem import MISSING, TOLERANCE_S, Columnar, Insertion, Problem
 from matching.problem.jobs import stay_s
 from matching.schedule import finite
-
+from matching.solve.planning.promises import Promises
 # Pads a route. As an index, it selects the last node, which costs nothing.
 END = -1
+NODES_OF_JOB = 2
 # The times of a job that must yield to others count this much.
 YIELDING_SHARE = 0.2
 # With at most this many legs between all nodes, a table of them is faster than asking the travel model for each route.
@@ -173,7 +174,12 @@ class RouteCosts:
         self._has_service = bool(nodes.service_s.any() or nodes.stay_s.any())
         weights = problem.weights
         self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
-
+        self._promises = None
+        if problem.keep_promises or np.isfinite(np.append(problem.jobs.ride_limit_s, plans.ride_limit_s)).any():
+            served_s, _, _ = self.times(np.pad(self.accepted, ((0, 1), (0, 0)), constant_values=END), np.arange(len(couriers)))
+            self._promises = Promises(problem, served_s[:-1].T[self.accepted.T != END], number.size)
+        self._reach_s = np.full(number.size, np.inf)
+        self._reach_s[self.is_new_pickup] = problem.reach_s()
     def _leg_table(self) -> Floats | None:
         """Return the seconds of each profile from every node to every stop, or None if there are too many.
 
@@ -214,8 +220,11 @@ class RouteCosts:
         # The limit of jobs also limits the other loads.
         may_bind = most_jobs * self.nodes.load.max(axis=0) > room.min(axis=0)
         may_bind[-1] = True
-        return [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
-
+        loads = [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
+        if (queued := np.flatnonzero(self.problem.jobs.queue_zone != MISSING)).size:
+            # A turn in a zone's queue is good for one job: a load that is never unloaded.
+            loads.insert(0, (np.bincount(2 * queued, minlength=len(self.nodes.load)), np.ones(len(couriers), np.int64)))
+        return loads
     # --- Times and costs
 
     def previous(self, routes: Ints, courier: Ints) -> Ints:
@@ -267,6 +276,12 @@ class RouteCosts:
         if self._has_due:
             cost += overdue_cost(weights, served_s - nodes.due_s[routes]).sum(axis=0)
         cost[self._breaks_limit(routes, courier, served_s)] = np.inf
+        if self._promises is not None:
+            is_shared = (length > NODES_OF_JOB) & (length > self.accepted_length[courier])
+            cost[is_shared & self._promises.are_broken(routes, courier, served_s)] = np.inf
+        # Reach counts from the offer, so it does not limit a plan whose offers wait until the courier must leave.
+        if not self.problem.commitment.wait_while_safe:
+            cost[self._is_beyond_reach(routes, courier, served_s, step_s)] = np.inf
         cost[self._misses_reservation(last, courier, end_s)] = np.inf
         return cost
 
@@ -288,6 +303,12 @@ class RouteCosts:
             is_new_visit = self.is_new_pickup[routes] & ~self._joins_visit(routes, self.previous(routes, courier))
             breaks |= is_new_visit & (added > 1)
         return np.asarray(breaks.any(axis=0))
+
+    def _is_beyond_reach(self, routes: Ints, courier: Ints, served_s: Floats, step_s: Floats) -> Bools:
+        """Return in which routes the courier needs too long to arrive at a new pickup, shape (B,)."""
+        travel_s = step_s - self.nodes.service_s[routes]
+        travel_s[1:] += served_s[:-1] - self.problem.couriers.starts_in_s[courier]
+        return np.asarray((travel_s > self._reach_s[routes] + TOLERANCE_S).any(axis=0))
 
     def _misses_reservation(self, last: Ints, courier: Ints, end_s: Floats) -> Ints:
         """Return the routes after which the courier is late for a reserved job, as indices."""
