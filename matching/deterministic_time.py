@@ -16,8 +16,7 @@ from time import perf_counter
 
 # Prices are written in microseconds.
 MICRO = 1e-6
-# Seed the measurement with this share of the work (at least this many seconds), assumed to run at the expected
-# slowdown.
+# Seed the measurement with this share of the work (at least this many seconds), assumed to run without slowdown.
 EXPECTED_SHARE, LEAST_EXPECTED_S = 0.05, 1_000 * MICRO
 
 
@@ -25,7 +24,7 @@ EXPECTED_SHARE, LEAST_EXPECTED_S = 0.05, 1_000 * MICRO
 class Slowdown:
     """Measures the slowdown of a round, from the ``work_s`` done since ``began_at`` (a perf_counter time).
 
-    Both include a little assumed work at the expected slowdown, so that the first steps alone do not decide the result.
+    Both include a little assumed work without slowdown, so that the first steps alone do not decide the result.
     """
 
     began_at: float
@@ -52,17 +51,12 @@ class DeterministicTime:
     measured: Slowdown | None = None
 
     @classmethod
-    def start(
-        cls, limit_s: float, stop_after_s: float, done_s: float = 0.0, slowdown: float = 1.0
-    ) -> DeterministicTime:
-        """Return a budget that also ends after ``stop_after_s`` wall seconds from now, if that is finite.
-
-        ``done_s``: the work of earlier stages. ``slowdown``: the expected wall seconds for each second of work.
-        """
+    def start(cls, limit_s: float, stop_after_s: float) -> DeterministicTime:
+        """Return a budget that also ends after ``stop_after_s`` wall seconds from now, if that is finite."""
         if stop_after_s == inf:
-            return cls(limit_s, done_s)
-        now, weight_s = perf_counter(), max(EXPECTED_SHARE * min(limit_s, stop_after_s / slowdown), LEAST_EXPECTED_S)
-        return cls(limit_s, done_s, now + stop_after_s, measured=Slowdown(now - weight_s * slowdown, weight_s))
+            return cls(limit_s)
+        now, weight_s = perf_counter(), max(EXPECTED_SHARE * min(limit_s, stop_after_s), LEAST_EXPECTED_S)
+        return cls(limit_s, stop_at=now + stop_after_s, measured=Slowdown(now - weight_s, weight_s))
 
     def count(self, seconds: float) -> None:
         """Count work that is done."""
@@ -71,13 +65,6 @@ class DeterministicTime:
             self.whole.count(seconds)
         elif self.measured is not None:
             self.measured.work_s += seconds
-
-    def reserve(self, seconds: float) -> None:
-        """Count future work now, even beyond the limit, and move the safety stop earlier to leave time for it."""
-        self.done_s += seconds
-        self.stop_at -= seconds * self.slowdown
-        if self.whole is not None:
-            self.whole.reserve(seconds)
 
     def part(self, share: float) -> DeterministicTime:
         """Return a child budget with this share (above 0) of the remaining work and of the time to the safety stop."""

@@ -101,6 +101,9 @@ def fill_in(policy: policy_pb.Policy) -> None:
     policy.client_limits.CopyFrom(limits)
     if policy.matching.HasField("scheduling"):
         _fill_in_seconds(policy.matching.scheduling, **_SCHEDULING_S)
+    # A flow cannot bundle jobs.
+    if policy.matching.solver == policy_pb.SOLVER_MIN_COST_FLOW and policy.matching.sharing.jobs_per_offer > 1:
+        policy.matching.solver = policy_pb.SOLVER_ROUTE_SEARCH
 
 
 def default_scheduling() -> policy_pb.SchedulingPolicy:

@@ -20,6 +20,7 @@ from dispatcher.core.times import micros, span
 from dispatcher.core.validation import Violation, violations_of
 from dispatcher.policy.defaults import fill_in, time_zone_of
 from dispatcher.policy.overrides import Tables, overridden
+from dispatcher.policy.removed import without_ignored
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -98,7 +99,7 @@ def changed(policy: policy_pb.Policy, changes: str | Tables, origin: str = "chan
 def _read(text: str, origin: str) -> Tables:
     """Return the tables of a TOML text. Raise PolicyError."""
     try:
-        return tomllib.loads(text)
+        return without_ignored(tomllib.loads(text), origin)
     # ValueError: invalid TOML, or a number with too many digits for Python.
     except (ValueError, RecursionError) as error:
         raise PolicyError(f"{origin}: {error}") from error
@@ -258,8 +259,6 @@ def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     sharing = policy.matching.sharing
     if policy.matching.HasField("sharing") and sharing.jobs_per_courier < sharing.jobs_per_offer:
         yield "matching.sharing.jobs_per_courier", "must not be below jobs_per_offer"
-    if sharing.one_pickup and sharing.pickup_spread.ToNanoseconds():
-        yield "matching.sharing.pickup_spread", "must be 0s if one_pickup is true"
     if sharing.one_pickup and sharing.under_way:
         yield "matching.sharing.under_way", "must be false if one_pickup is true"
 

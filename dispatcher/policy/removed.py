@@ -1,4 +1,4 @@
-"""Convert a logged policy that has parameters which the contract has lost."""
+"""Convert a policy that has parameters which the contract has lost."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _LEARNED_TRAVEL = (7, 3)
 # None stands for an absent parameter.
 REMOVED: dict[str, tuple[tuple[int, ...], set[int | bytes | None]]] = {
     "matching.weights.shift_end": ((4, 5, 10), {None}),
-    "matching.alternatives_kept": ((4, 7), {3}),
+    "matching.alternatives_kept": ((4, 7), {None, 3}),
     "matching.commitment.slack": ((4, 11, 2), {None, _seconds(0)}),
     "matching.commitment.revise_when_better_by": ((4, 11, 3), {None}),
     "matching.scheduling.eta_lead": ((4, 30, 6), {None}),
@@ -45,6 +45,18 @@ REMOVED: dict[str, tuple[tuple[int, ...], set[int | bytes | None]]] = {
     "client_view.coarse_decimals": ((33, 2), {None, 2}),
     "client_view.update_every": ((33, 4), {None, _seconds(5)}),
 }
+# Former parameters of matching.sharing, which the route search does not need. A file may still have them.
+IGNORED = ("pickup_spread", "ready_spread", "lookahead_loads")
+
+
+def without_ignored(tables: dict[str, Any], origin: str) -> dict[str, Any]:
+    """Drop the ignored parameters from the tables of a file, in place and with a warning, and return the tables."""
+    match tables:
+        case {"matching": {"sharing": dict(sharing)}}:
+            for name in IGNORED:
+                if sharing.pop(name, None) is not None:
+                    log.warning("%s: matching.sharing.%s has no effect: delete it.", origin, name)
+    return tables
 
 
 def drop_removed(policy: policy_pb.Policy) -> None:

@@ -18,7 +18,6 @@ from typing import Annotated, Any, Literal
 import typer
 
 from load_tests.benchmarks import (
-    bundle,
     crash,
     estimates,
     failover,
@@ -45,7 +44,6 @@ BENCHMARKS: dict[str, Benchmark] = {
     "failover": failover.BENCHMARK,
     "match": match.BENCHMARK,
     "roads": roads.BENCHMARK,
-    "bundle": bundle.BENCHMARK,
     "instances": instances.BENCHMARK,
     "replay": replay.BENCHMARK,
 }

@@ -54,7 +54,7 @@ def rides(seed: int, jobs: int, couriers: int, candidates_per_job: int) -> Probl
     )
 
 
-def deliveries(seed: int, orders: int, couriers: int, budget_s: float, bundles: bool = True) -> Problem:
+def deliveries(seed: int, orders: int, couriers: int, budget_s: float) -> Problem:
     """Return a dinner peak: two orders per courier and about four per restaurant, ready within twenty minutes."""
     rng = np.random.default_rng(seed)
     restaurants = _around(rng, max(orders // 4, 1), QUARTER)
@@ -69,11 +69,11 @@ def deliveries(seed: int, orders: int, couriers: int, budget_s: float, bundles: 
         exclusions=Exclusions.none(),
         travel=TRAVEL,
         weights=DELIVERY_WEIGHTS,
-        solver=Solver.MIN_COST_FLOW,
+        solver=Solver.ROUTE_SEARCH,
         candidates_per_job=20,
         max_reach_s=1200.0,
         at_s=0.0,
-        sharing=Sharing(jobs_per_offer=3, pickup_spread_s=120.0, ready_spread_s=600.0) if bundles else Sharing(),
+        sharing=Sharing(jobs_per_offer=3, jobs_per_courier=3),
         budget_s=budget_s,
     )
 

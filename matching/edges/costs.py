@@ -17,13 +17,10 @@ round's fastest courier, so a slower courier's extra time counts as detour and a
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 import numpy as np
 
 from geo.units import Floats, Ints
-from matching.filters.checks import Pickups
-from matching.problem import TOLERANCE_S, Problem, Rides, Weights
+from matching.problem import TOLERANCE_S, Problem, Weights
 from matching.schedule import Points, Schedule, finite
 
 # The return trip takes the mean travel time to the pickups of at most this many jobs, spread evenly over the queue.
@@ -115,18 +112,6 @@ def _detour_cost(weights: Weights, detour_s: Floats, slower: Floats) -> Floats:
 # --- The terms of candidates
 
 
-@dataclass(frozen=True, slots=True)
-class LaterJobs:
-    """Each of J jobs, served by each of K couriers after earlier work. All shapes are (K, J).
-
-    ``cost``: in thousandths of a second. ``end_s``: when the courier leaves the drop-off, in seconds from now.
-    """
-
-    cost: Ints
-    end_s: Floats
-    pickups: Pickups
-
-
 def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> Ints:
     """Return the terms of pairs (E,) of a job and a courier without a plan, shape (E, T), int64, in the order of TERMS.
 
@@ -161,40 +146,6 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
         courier_waiting=-weights.courier_waiting * couriers.idle_s[courier],
         income_gap=-weights.income_gap * couriers.income_gap[courier],
     )
-
-
-def later_jobs(
-    problem: Problem, rides: Rides, courier: Ints, latitude: Floats, longitude: Floats, start_s: Floats
-) -> LaterJobs:
-    """Return the cost and times of every job if a courier serves it after earlier work.
-
-    ``rides``: the result of ``problem.rides()``.
-    ``courier`` (K,): indices. ``latitude``, ``longitude``, ``start_s`` (K,): where and when the earlier work ends, in
-    seconds from now.
-    """
-    weights, jobs, travel = problem.weights, problem.jobs, problem.travel
-    _, to_pickup = problem.legs(courier[:, None], latitude[:, None], longitude[:, None], jobs.latitude, jobs.longitude)
-    pace, slower = problem.couriers.pace[courier][:, None], slower_s(problem, np.arange(len(jobs)), courier[:, None])
-    to_pickup = finite(to_pickup)
-    arrival = start_s[:, None] + to_pickup
-    can_pick_up = arrival + travel.half_pickup_service_s
-    pickups = Pickups.direct(problem, np.arange(len(jobs)), courier[:, None], to_pickup, start_s[:, None])
-    ride = rides.by(pickups.job, courier[:, None])
-    waits, late = ride.waits_s(pickups.served_s), ride.late_s(pickups.served_s)
-    end_s = pickups.served_s + ride.ride_s + waits + rides.stay_s
-    cost = (
-        weights.pickup_time * arrival
-        + weights.lateness * (pickups.served_s - jobs.ready_in_s)
-        + weights.overdue * late
-        + _detour_cost(weights, waits, slower)
-        + weights.waiting_at_pickup * (pickups.served_s - can_pick_up + waits)
-        + weights.deadhead * (to_pickup + slower)
-    )
-    if weights.courier_time:
-        before_s = start_s + return_s(problem, latitude, longitude) * pace[:, 0]
-        after_s = end_s + return_s(problem, jobs.to_latitude, jobs.to_longitude) * pace
-        cost += _time_cost(problem, courier[:, None], before_s[:, None], after_s)
-    return LaterJobs(_thousandths(cost), end_s, pickups)
 
 
 def route_terms(

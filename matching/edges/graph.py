@@ -42,8 +42,6 @@ class Candidates:
     - ``removed`` (jobs, filters): how many couriers each eligibility filter removes, by its number.
     - ``routes``: None if every edge is one job for a courier without a plan.
     - ``truncated``: the jobs whose search reached its limit. The next round begins with them, in this order.
-    - ``work_s``: the work that the round spent to find these edges. ``slowdown``: as in ``DeterministicTime``.
-    - ``estimated_price`` (jobs + couriers,): the dual prices at which a large round has chosen its routes.
     """
 
     jobs: Ints
@@ -55,9 +53,6 @@ class Candidates:
     removed: Ints
     routes: EdgeRoutes | None = None
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
-    work_s: float = 0.0
-    slowdown: float = 1.0
-    estimated_price: Floats | None = None
 
     def __len__(self) -> int:
         return int(self.courier.size)
@@ -77,9 +72,6 @@ class Candidates:
             terms=self.terms[edges],
             cost=self.cost[edges],
             removed=self.removed,
-            work_s=self.work_s,
-            slowdown=self.slowdown,
-            estimated_price=self.estimated_price,
         )
 
     def members(self, edge: int) -> list[int]:

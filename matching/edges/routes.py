@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -186,17 +185,12 @@ class RoutedEdges:
         self.parts.append(new)
         return is_feasible
 
-    def affordable(self, jobs: Ints, work_s: float) -> int:
-        """Estimate how many job sets like ``jobs`` (P, m) can be routed in ``work_s``, for couriers without a plan."""
-        stops = (int(np.ceil(self._stops.lengths[jobs].mean())),) * jobs.shape[1]
-        return int(min(work_s / _route_work(orders(0, stops, self.problem.sharing.insertion, 0)), sys.maxsize))
-
     def candidates(self, removed: Ints) -> Candidates:
         """Return all edges so far. ``removed``: as in ``Candidates``."""
         if not self.parts:
             return _no_candidates(removed)
         width = max(part.jobs.shape[1] for part in self.parts)
-        jobs = np.concatenate([pad_jobs(part.jobs, width) for part in self.parts])
+        jobs = np.concatenate([_pad_jobs(part.jobs, width) for part in self.parts])
         courier = np.concatenate([part.courier for part in self.parts])
         terms = np.concatenate([part.routes.terms for part in self.parts])
         cost = terms.sum(axis=1)
@@ -218,7 +212,7 @@ def joined(graphs: list[Candidates]) -> tuple[Candidates, Ints]:
     width = max(graph.jobs.shape[1] for graph in graphs)
     names = ("courier", "metres", "seconds", "terms", "cost")
     columns: dict[str, Any] = {name: np.concatenate([getattr(graph, name) for graph in graphs]) for name in names}
-    columns["jobs"] = np.concatenate([pad_jobs(graph.jobs, width) for graph in graphs])
+    columns["jobs"] = np.concatenate([_pad_jobs(graph.jobs, width) for graph in graphs])
     order = np.lexsort((columns["cost"], columns["jobs"][:, 0]))
     columns = {name: column[order] for name, column in columns.items()}
     if graphs[0].routes is not None:
@@ -228,7 +222,7 @@ def joined(graphs: list[Candidates]) -> tuple[Candidates, Ints]:
     return replace(graphs[0], **columns), np.argsort(order)
 
 
-def pad_jobs(jobs: Ints, width: int) -> Ints:
+def _pad_jobs(jobs: Ints, width: int) -> Ints:
     """Pad sets of jobs (E, m) with MISSING to shape (E, width)."""
     return np.pad(jobs, ((0, 0), (0, width - jobs.shape[1])), constant_values=MISSING)
 

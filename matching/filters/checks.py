@@ -130,13 +130,6 @@ class Filter:
         """
         return None
 
-    def may_follow(self) -> Bools | None:
-        """Return which jobs each courier may serve after other work, or None for all.
-
-        The shape broadcasts to (couriers, jobs).
-        """
-        return None
-
 
 class CapabilityFilter(Filter, ABC):
     """Compares the needs of a job with the capabilities of each courier."""
@@ -165,13 +158,6 @@ class PairFilter(Filter, ABC):
     @abstractmethod
     def removes(self, job: Ints, courier: Ints) -> Ints:
         """Return which of the pairs (E,) the filter removes, as indices."""
-
-    def may_follow(self) -> Bools:
-        """Return the pairs that the filter does not remove, shape (couriers, jobs)."""
-        allowed = np.ones((len(self.couriers), len(self.jobs)), bool)
-        courier, job = np.indices(allowed.shape).reshape(2, -1)
-        allowed.reshape(-1)[self.removes(job, courier)] = False
-        return allowed
 
 
 class PickupFilter(Filter, ABC):

@@ -173,9 +173,6 @@ class Queue(Filter):
     why_job_waits = "without a turn in the queue of the pickup's zone"
     why_no_offer = "other couriers were ahead of you in the queue of the pickup's zone"
 
-    def may_follow(self) -> Bools:
-        return np.equal(self.jobs.queue_zone, MISSING, dtype=bool)
-
 
 class Reach(ArrivalFilter):
     """The pickup is within the job's reach, which widens while the job waits."""
@@ -224,10 +221,6 @@ class Destination(PairFilter):
 
     def rarely_eligible(self) -> Bools:
         return self._has_destination
-
-    def may_follow(self) -> Bools:
-        # The filter compares with the present position, which says little about a later job.
-        return ~self._has_destination[:, None]
 
     def removes(self, job: Ints, courier: Ints) -> Ints:
         rows = np.flatnonzero(self._has_destination[courier])

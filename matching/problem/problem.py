@@ -67,22 +67,17 @@ class Weights:
 class Sharing:
     """The rules for couriers who serve several jobs at a time.
 
-    - ``jobs_per_offer``: the maximum number of new jobs in one offer. Their pickups lie within ``pickup_spread_s`` of
-      travel, and their ready times within ``ready_spread_s``.
+    - ``jobs_per_offer``: the maximum number of new jobs in one offer. Only the route search and plug-ins make bundles.
     - ``jobs_per_courier``: the maximum number of jobs that a courier has in progress.
     - ``one_pickup``: the new jobs of an offer are collected in one visit, when the last of them is ready.
     - ``insertion``: where new stops may go. The first ``frozen_stops`` of a plan never move.
-    - ``lookahead_loads``: how many consecutive loads (offers) a round plans for a courier. It offers only the first.
     """
 
     jobs_per_offer: int = 1
     jobs_per_courier: int = 1
-    pickup_spread_s: float = 0.0
-    ready_spread_s: float = 0.0
     one_pickup: bool = False
     insertion: Insertion = Insertion.APPEND
     frozen_stops: int = 0
-    lookahead_loads: int = 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,18 +156,16 @@ class Problem:
     @property
     def has_routes(self) -> bool:
         """Whether a courier may serve several jobs at a time, or one after the other."""
-        sharing = self.sharing
-        plans_ahead = self.solver is Solver.ROUTE_SEARCH or sharing.lookahead_loads > 1
-        return plans_ahead or sharing.jobs_per_offer > 1 or bool(len(self.couriers.plans))
+        return self.solver is Solver.ROUTE_SEARCH or self.sharing.jobs_per_offer > 1 or bool(len(self.couriers.plans))
 
     @property
     def is_large(self) -> bool:
-        """Whether the round has too many jobs for its work limit to solve every relaxation exactly."""
+        """Whether the round has many jobs, or little work for each of them."""
         return len(self.jobs) >= min(LARGE_JOBS, self.budget_s / LARGE_WORK_PER_JOB_S)
 
-    def start_budget(self, done_s: float = 0.0, slowdown: float = 1.0) -> DeterministicTime:
+    def start_budget(self) -> DeterministicTime:
         """Return the budget, with a safety stop that counts from now. See ``DeterministicTime.start``."""
-        return DeterministicTime.start(self.budget_s, self.stop_after_s, done_s, slowdown)
+        return DeterministicTime.start(self.budget_s, self.stop_after_s)
 
     def reach_s(self) -> Floats:
         """Return the longest travel time to each pickup, shape (jobs,).

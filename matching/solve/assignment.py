@@ -21,7 +21,6 @@ class Assignment:
     - ``planned`` (jobs,): the courier who is planned to serve the job after other work, or MISSING.
     - ``price`` (couriers,): the dual price: the cost that a second, identical courier would save.
     - ``digest``: a hash of the candidates and their costs.
-    - ``bound``: a proven lower bound of the total cost.
     - ``fell_back``: whether the solver failed or ran out of time, so that the round used a simpler method.
     - ``matcher``: the name of the plug-in that made the choice; empty for the policy's solver.
     - ``stages_s``: the wall time of each stage. Comparisons of assignments ignore it.
@@ -36,7 +35,6 @@ class Assignment:
     price: Ints
     candidates: Candidates
     digest: int
-    bound: int
     fell_back: bool = False
     matcher: str = ""
     stages_s: dict[str, float] = field(default_factory=dict, compare=False)

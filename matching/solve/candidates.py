@@ -17,7 +17,6 @@ from matching.edges.zone_queues import queue_candidates
 from matching.filters.checks import PASSES
 from matching.filters.registry import FILTER_COLUMNS
 from matching.problem import Bools, Problem, Solver
-from matching.solve.bundles.proposals import add_bundles
 
 # Factor by which each further step increases the number of couriers.
 GROWTH = 4
@@ -46,7 +45,7 @@ class NearestPairs:
 
 
 def eligible_pairs(problem: Problem) -> Candidates:
-    """Return the nearest couriers who can take each job, and the most promising bundles."""
+    """Return the nearest couriers who can take each job."""
     return with_costs(problem, nearest_pairs(problem))
 
 
@@ -64,7 +63,9 @@ def with_costs(problem: Problem, nearest: NearestPairs) -> Candidates:
     The search looks further away for a job if none of its couriers can get an offer now, or if delaying their other
     jobs would cost more than leaving the job unmatched.
     """
-    return _with_routes(problem, nearest) if problem.has_routes else _one_job_each(problem, nearest)
+    if problem.has_routes:
+        return candidates_of(nearest.search, routed_pairs(problem, nearest))
+    return _one_job_each(problem, nearest)
 
 
 def _one_job_each(problem: Problem, nearest: NearestPairs) -> Candidates:
@@ -123,22 +124,12 @@ def routed_pairs(problem: Problem, nearest: NearestPairs) -> RoutedPairs:
     return routed
 
 
-def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
-    """Return the candidates of a round in which couriers may serve several jobs."""
-    search, routed, price = nearest.search, routed_pairs(problem, nearest), None
-    # The greedy baseline serves one job at a time. A round that falls back to it must not spend time on bundles.
-    if problem.sharing.jobs_per_offer > 1 and problem.solver is Solver.MIN_COST_FLOW:
-        price = add_bundles(problem, routed.edges, search.round_budget)
-    return replace(candidates_of(search, routed), estimated_price=price)
-
-
 def candidates_of(search: Search, routed: RoutedPairs) -> Candidates:
     """Return the edges that have routes so far."""
     candidates = routed.edges.candidates(search.removed + routed.removed)
-    budget, slowdown = search.round_budget, search.round_budget.slowdown
-    budget.count(EDGE_WORK * len(candidates))
+    search.round_budget.count(EDGE_WORK * len(candidates))
     truncated = search.by_priority(search.truncated.nonzero()[0])
-    return replace(candidates, truncated=truncated, work_s=budget.done_s, slowdown=slowdown)
+    return replace(candidates, truncated=truncated)
 
 
 def _look_further(nearest: NearestPairs, lacking: Ints, look: Look, largest: int) -> None:

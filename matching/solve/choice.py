@@ -1,4 +1,4 @@
-"""Choose among the candidates: by min-cost flow if every edge has one job, otherwise by set partitioning.
+"""Choose among the candidates at the least total cost.
 
 A policy can select the greedy baseline instead. A round also falls back to it if the solver fails.
 """
@@ -8,24 +8,17 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 import numpy as np
+import scipy
 
 from geo.units import Floats, Ints
-from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.graph import Candidates
 from matching.problem import MISSING, Bools, Problem
-from matching.solve.bundles.columns import columns_of
-from matching.solve.bundles.lookahead import with_chains
-from matching.solve.bundles.relaxation import Relaxation
-from matching.solve.bundles.set_partition import select
 from matching.solve.single import min_cost_flow
-from matching.solve.single.min_cost_flow import courier_prices
-
-# The work that every choice needs even after its limit, such as the final rounding: a fixed part, and a part per edge.
-FIXED_WORK, EDGE_WORK = 5_000 * MICRO, 1.5 * MICRO
+from matching.solve.single.min_cost_flow import SolverFailed, courier_prices
 
 
 def _greedy_edges(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
-    """Return the chosen edge of each job, or MISSING, shape (jobs,), int64. Edges of several jobs are never chosen.
+    """Return the chosen edge of each job, or MISSING, shape (jobs,), int64. Every candidate must have one job.
 
     ``free_later`` (couriers,): which couriers are still on a job. They are chosen only if no other courier remains.
     """
@@ -33,12 +26,11 @@ def _greedy_edges(candidates: Candidates, age_s: Floats, free_later: Bools) -> I
     edge_of = np.full(jobs, MISSING, np.int64)
     is_busy = np.zeros(free_later.size, bool)
     later = free_later[candidates.courier]
-    nearest = np.lexsort((candidates.courier, candidates.seconds, later, ~candidates.is_single(), candidates.job))
-    is_single = candidates.is_single()
+    nearest = np.lexsort((candidates.courier, candidates.seconds, later, candidates.job))
     bounds = np.searchsorted(candidates.job, np.arange(jobs + 1))
     for job in np.argsort(-age_s, kind="stable"):
         edges = nearest[bounds[job] : bounds[job + 1]]
-        free = edges[~is_busy[candidates.courier[edges]] & is_single[edges]]
+        free = edges[~is_busy[candidates.courier[edges]]]
         if free.size:
             edge_of[job] = free[0]
             is_busy[candidates.courier[free[0]]] = True
@@ -51,68 +43,43 @@ class Choice:
 
     - ``edge_of`` (jobs,): the edge of each job, or MISSING.
     - ``price`` (couriers,): the dual price: the cost that a second, identical courier would save.
-    - ``bound``: a proven lower bound of the total cost.
     - ``planned`` (jobs,): the courier who is planned to serve the job after other work, or MISSING.
     - ``cost_without_edge`` (jobs,): the cost of each job that has no edge: planned for later, or unmatched.
     """
 
     edge_of: Ints
     price: Ints
-    bound: int
     planned: Ints
     cost_without_edge: Ints
 
     @classmethod
     def without_prices(cls, edge_of: Ints, planned: Ints, unmatched: Ints, couriers: int) -> Choice:
-        """Return a choice that is not known to be the best, so that it has no prices and no useful bound."""
-        return cls(edge_of, np.zeros(couriers, np.int64), -int(np.iinfo(np.int64).max), planned, unmatched)
+        """Return a choice whose prices are not known."""
+        return cls(edge_of, np.zeros(couriers, np.int64), planned, unmatched)
 
 
-def choose_best(problem: Problem, candidates: Candidates, unmatched: Ints) -> Choice:
-    """Return the best choice among the candidates. ``unmatched`` (jobs,): the cost of each unmatched job."""
-    budget = problem.start_budget(candidates.work_s, candidates.slowdown)
-    budget.reserve(FIXED_WORK)
-    budget.reserve(EDGE_WORK * len(candidates))
-    if problem.sharing.lookahead_loads > 1:
-        return _choose_ahead(problem, candidates, unmatched, budget)
-    return choose(candidates, unmatched, len(problem.couriers), budget, is_large=problem.is_large)
-
-
-def choose(
-    candidates: Candidates, unmatched: Ints, couriers: int, budget: DeterministicTime, *, is_large: bool = False
-) -> Choice:
-    """Return the choice with the least total cost, or the best one within the limit of ``budget``."""
-    flow = match_single_jobs(candidates, unmatched, couriers)
+def choose_best(candidates: Candidates, unmatched: Ints, couriers: int) -> Choice:
+    """Return the choice with the least total cost. ``unmatched`` (jobs,): the cost of each unmatched job."""
     if candidates.all_single():
-        return with_prices(candidates, unmatched, flow)
-    columns = columns_of(candidates.jobs, candidates.courier, candidates.cost, unmatched, candidates.jobs.shape[1])
-    relaxation = Relaxation(
-        columns, unmatched.size, couriers, budget, is_large=is_large, price=candidates.estimated_price
-    )
-    return _partitioned(candidates, relaxation, unmatched, flow)
-
-
-def _choose_ahead(problem: Problem, candidates: Candidates, unmatched: Ints, budget: DeterministicTime) -> Choice:
-    """Return the best choice if each courier may serve further loads after the next one."""
-    relaxation = with_chains(problem, candidates, unmatched, budget)
-    flow = match_single_jobs(candidates, unmatched, len(problem.couriers))
-    return _partitioned(candidates, relaxation, unmatched, flow)
+        return with_prices(candidates, unmatched, match_single_jobs(candidates, unmatched, couriers))
+    # A plug-in has put its own costs on the bundles of the route search. These are disjoint, so the program is easy.
+    edge, slot = np.nonzero(candidates.jobs != MISSING)
+    job = candidates.jobs[edge, slot]
+    row, column = np.append(job, unmatched.size + candidates.courier), np.append(edge, np.arange(len(candidates)))
+    once = scipy.optimize.LinearConstraint(scipy.sparse.csc_matrix((np.ones(row.size), (row, column))), ub=1)
+    added = candidates.cost - np.bincount(edge, unmatched[job])
+    result = scipy.optimize.milp(added, integrality=1, constraints=once, options={"mip_rel_gap": 0})
+    if result.x is None:
+        raise SolverFailed(result.message)
+    is_chosen, (edge_of, planned) = result.x[edge].round() == 1, np.full((2, unmatched.size), MISSING)
+    edge_of[job[is_chosen]] = edge[is_chosen]
+    return Choice.without_prices(edge_of, planned, unmatched, couriers)
 
 
 def match_single_jobs(candidates: Candidates, unmatched: Ints, couriers: int) -> Choice:
-    """Return the choice with the least cost among the edges of one job, without prices."""
-    single = np.flatnonzero(candidates.is_single())
-    job, courier, cost = candidates.job[single], candidates.courier[single], candidates.cost[single]
-    edge_of = min_cost_flow.solve(job, courier, cost, unmatched)
-    total = np.where(edge_of == MISSING, unmatched, cost[edge_of] if cost.size else 0).sum()
-    chosen = np.where(edge_of == MISSING, MISSING, single[edge_of] if single.size else MISSING)
-    return Choice(
-        edge_of=chosen,
-        price=np.zeros(couriers, np.int64),
-        bound=int(total),
-        planned=np.full(unmatched.size, MISSING),
-        cost_without_edge=unmatched,
-    )
+    """Return the choice with the least cost, without prices. Every candidate must have one job."""
+    edge_of = min_cost_flow.solve(candidates.job, candidates.courier, candidates.cost, unmatched)
+    return Choice.without_prices(edge_of, np.full(unmatched.size, MISSING), unmatched, couriers)
 
 
 def with_prices(candidates: Candidates, unmatched: Ints, flow: Choice) -> Choice:
@@ -127,41 +94,15 @@ def choose_greedily(problem: Problem, candidates: Candidates, unmatched: Ints) -
     return Choice.without_prices(edge_of, np.full(unmatched.size, MISSING), unmatched, len(problem.couriers))
 
 
-def _partitioned(candidates: Candidates, relaxation: Relaxation, unmatched: Ints, flow: Choice) -> Choice:
-    """Return the best choice among the columns of the relaxation. The search starts from the choice ``flow``."""
-    columns = relaxation.columns
-    is_single = (columns.jobs != MISSING).sum(axis=1) == 1
-    start = is_single & np.isin(columns.edge, flow.edge_of[flow.edge_of != MISSING])
-    selection = select(relaxation, flow.price.size, start)
-    edge_of, planned = np.full(unmatched.size, MISSING), np.full(unmatched.size, MISSING)
-    cost_without_edge = unmatched.copy()
-    for column in selection.chosen.tolist():
-        edge = int(columns.edge[column])
-        offered = candidates.members(edge)
-        later = [job for job in columns.jobs[column].tolist() if job != MISSING and job not in offered]
-        edge_of[offered] = edge
-        if later:
-            planned[later] = columns.courier[column]
-            # The later jobs have equal shares of their cost. The first one also gets the remainder of the division.
-            total = int(unmatched[[*offered, *later]].sum() - columns.saved[column] - candidates.cost[edge])
-            cost_without_edge[later] = total // len(later)
-            cost_without_edge[later[0]] += total % len(later)
-    _match_remaining(candidates, unmatched, edge_of, planned)
-    return Choice(edge_of, selection.price, int(unmatched.sum()) - selection.saves, planned, cost_without_edge)
+def with_remaining(problem: Problem, candidates: Candidates, unmatched: Ints, choice: Choice) -> Choice:
+    """Return the choice in which the jobs without a route are matched with the couriers who can still get an offer.
 
-
-def _match_remaining(candidates: Candidates, unmatched: Ints, edge_of: Ints, planned: Ints) -> None:
-    """Match the remaining jobs with the remaining couriers, because the selection may have reached its limit.
-
-    Writes the new edges into ``edge_of``.
+    The route search leaves such pairs at its work limit, and if a job fits only with accepted stops in another order.
     """
-    is_busy = np.zeros(int(candidates.courier.max(initial=0)) + 1, bool)
+    is_busy, edge_of = problem.couriers.free_later.copy(), choice.edge_of.copy()
     is_busy[candidates.courier[edge_of[edge_of != MISSING]]] = True
-    remains = (edge_of == MISSING) & (planned == MISSING)
+    remains = (edge_of == MISSING) & (choice.planned == MISSING)
     edges = np.flatnonzero(remains[candidates.job] & ~is_busy[candidates.courier] & candidates.is_single())
-    if edges.size:
-        chosen = min_cost_flow.solve(
-            candidates.job[edges], candidates.courier[edges], candidates.cost[edges], unmatched
-        )
-        is_matched = chosen != MISSING
-        edge_of[is_matched] = edges[chosen[is_matched]]
+    chosen = min_cost_flow.solve(candidates.job[edges], candidates.courier[edges], candidates.cost[edges], unmatched)
+    edge_of[chosen != MISSING] = edges[chosen[chosen != MISSING]]
+    return replace(choice, edge_of=edge_of)

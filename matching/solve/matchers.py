@@ -21,7 +21,7 @@ from matching.filters.registry import Promise
 from matching.problem import MISSING, Couriers, Insertion, OpenJobs, Problem, Sharing
 from matching.solve.assignment import Assignment
 from matching.solve.choice import Choice, choose_best
-from matching.solve.round import build_assignment, final_choice, prepare
+from matching.solve.round import build_assignment, merged, prepare
 
 T = TypeVar("T")
 
@@ -53,7 +53,8 @@ class MatchingProblem:
     - ``pickup_s``, ``cost_s`` (jobs, couriers): the travel time to the pickup, and the policy's cost of the pair in
       seconds. They are infinite unless the courier is eligible and among the job's ``candidates_per_job`` nearest.
     - ``unmatched_s`` (jobs,): the cost of leaving each job to a later round.
-    - ``candidates``: the same pairs as a sparse graph, with bundles. ``edge_cost_s`` (edges,): the cost of each.
+    - ``candidates``: the same pairs as a sparse graph, with the bundles that the route search would offer.
+      ``edge_cost_s`` (edges,): the cost of each.
     - ``sharing``: the policy's limits, such as ``jobs_per_offer``. ``time_s``: the time of the round, Unix seconds.
     """
 
@@ -132,10 +133,10 @@ def best_routes(
     cost = _costs("edge_cost_s", edge_cost_s, prepared.candidates.cost)
     unmatched = _costs("unmatched_s", unmatched_s, prepared.unmatched)
     if np.array_equal(cost, prepared.candidates.cost) and np.array_equal(unmatched, prepared.unmatched):
-        problem._built_in = problem._built_in or final_choice(problem._problem, prepared)
+        problem._built_in = merged(prepared, [])
         return _routes_of(prepared.candidates, problem._built_in)
-    candidates, _ = joined([replace(prepared.candidates, cost=cost, estimated_price=None)])
-    return _routes_of(candidates, choose_best(problem._problem, candidates, unmatched))
+    candidates, _ = joined([replace(prepared.candidates, cost=cost)])
+    return _routes_of(candidates, choose_best(candidates, unmatched, len(problem.couriers)))
 
 
 def _costs(name: str, seconds: npt.ArrayLike | None, default: Ints) -> Ints:

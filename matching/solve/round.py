@@ -16,7 +16,7 @@ from matching.edges.graph import Candidates
 from matching.problem import MISSING, Bools, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.candidates import nearest_pairs, with_costs
-from matching.solve.choice import Choice, choose_best, choose_greedily, match_single_jobs, with_prices
+from matching.solve.choice import Choice, choose_greedily, match_single_jobs, with_prices, with_remaining
 from matching.solve.planning.round import plan_round
 
 # Leaving a job unmatched costs at least this much more than serving it, in thousandths of a second.
@@ -27,8 +27,8 @@ MAX_SPREAD = 10**12
 # ``uncontested_choice`` skips rounds with more jobs than this, because two jobs nearly always prefer the same courier.
 MAX_JOBS = 50
 
-# The number of edges from which several processes are faster: without bundles, and with bundles.
-MIN_SPLIT, MIN_SPLIT_SHARED = 50_000, 2_000
+# The number of edges from which several processes are faster.
+MIN_SPLIT = 50_000
 
 
 # --- Independent subproblems, for several processes
@@ -37,11 +37,9 @@ MIN_SPLIT, MIN_SPLIT_SHARED = 50_000, 2_000
 def components(candidates: Candidates, jobs: int, couriers: int) -> Ints:
     """Return the number of each edge's component, shape (E,), int64.
 
-    Edges that share a job or a courier are in the same component.
+    Edges that share a job or a courier are in the same component. Every candidate must have one job.
     """
-    used = candidates.jobs
-    edge, slot = np.nonzero(used != MISSING)
-    row, column = used[edge, slot], jobs + candidates.courier[edge]
+    row, column = candidates.job, jobs + candidates.courier
     nodes = jobs + couriers
     graph = scipy.sparse.csr_array((np.ones(row.size, np.int8), (row, column)), shape=(nodes, nodes))
     _, labels = scipy.sparse.csgraph.connected_components(graph, directed=False)
@@ -73,11 +71,10 @@ def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
 
     A job is held back if its courier is still on a job. With ``Commitment.wait_while_safe``, it is also held if the
     courier can leave after the next round and still reach the first pickup before all jobs are ready.
-    The route search has no such edges: it plans these jobs instead.
     """
     couriers, rule = problem.couriers, problem.commitment
     held = np.zeros(edge.size, bool)
-    if problem.solver is Solver.ROUTE_SEARCH or not (rule.wait_while_safe or np.count_nonzero(couriers.free_later)):
+    if not (rule.wait_while_safe or np.count_nonzero(couriers.free_later)):
         return held
     chosen = edge != MISSING
     edges = edge[chosen]
@@ -142,23 +139,20 @@ def uncontested_choice(candidates: Candidates, unmatched: Ints, couriers: int) -
     if unmatched.size > MAX_JOBS:
         return None
     first_edges = candidates.job.searchsorted(np.arange(unmatched.size + 1)).tolist()
-    edge_of, total, chosen = [], 0, set()
+    edge_of, chosen = [], set()
     for (first, end), limit in zip(pairwise(first_edges), unmatched.tolist(), strict=True):
         cheapest = candidates.cost[first : min(first + 2, end)].tolist()
         if not cheapest or cheapest[0] >= limit:
             edge_of.append(MISSING)
-            total += limit
             continue
         courier = int(candidates.courier[first])
         if courier in chosen or cheapest[0] in cheapest[1:]:
             return None
         chosen.add(courier)
         edge_of.append(first)
-        total += cheapest[0]
     return Choice(
         edge_of=np.array(edge_of, np.int64),
         price=np.zeros(couriers, np.int64),
-        bound=total,
         planned=np.full(unmatched.size, MISSING),
         cost_without_edge=unmatched,
     )
@@ -173,7 +167,7 @@ class PreparedRound:
 
     - ``unmatched`` (jobs,): the cost of leaving each job unmatched.
     - ``subproblems``: sets of edges to solve separately. The list is empty if ``first`` is the final choice.
-    - ``first``: a valid choice to fall back to, or None if there is none yet.
+    - ``first``: the choice, or None if there are subproblems.
     - ``stages_s``: the wall time of each stage.
     - ``digest``: that of the round's ``eligible_pairs``, without the edges that the route search adds for its offers.
     """
@@ -189,16 +183,7 @@ class PreparedRound:
 def solve(problem: Problem) -> Assignment:
     """Return the assignment of a round. The same problem gives the same assignment, unless it has a safety stop."""
     prepared = prepare(problem)
-    started = perf_counter()
-    return build_assignment(problem, prepared, final_choice(problem, prepared), perf_counter() - started)
-
-
-def final_choice(problem: Problem, prepared: PreparedRound) -> Choice:
-    """Return the best choice of a round that was prepared for one process."""
-    if not prepared.subproblems:
-        return merged(prepared, [])
-    problem = replace(problem, stop_after_s=max(problem.stop_after_s - sum(prepared.stages_s.values()), 0.0))
-    return choose_best(problem, prepared.candidates, prepared.unmatched)
+    return build_assignment(problem, prepared, merged(prepared, []))
 
 
 def fall_back(problem: Problem, stop_after_s: float = np.inf) -> Assignment:
@@ -216,20 +201,17 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
     searched = perf_counter()
     if problem.solver is Solver.ROUTE_SEARCH:
         eligible, candidates, choice = plan_round(problem, nearest)
+        if not problem.commitment.wait_while_safe:
+            choice = with_remaining(problem, candidates, unmatched_penalty(problem, candidates), choice)
         stages = {"nearest": searched - started, "costs": perf_counter() - searched}
         return PreparedRound(candidates, choice.cost_without_edge, choice, [], stages, digest(eligible))
     candidates = with_costs(problem, nearest)
     unmatched = unmatched_penalty(problem, candidates)
     costed = perf_counter()
-    is_flow = candidates.all_single() and problem.sharing.lookahead_loads <= 1
     first: Choice | None = None
     needs_prices, to_solve = False, []
     if problem.solver is Solver.GREEDY_NEAREST:
         first = choose_greedily(problem, candidates, unmatched)
-    elif not is_flow:
-        # With bundles or a lookahead, the search starts from the best matching of single jobs.
-        to_solve = _subproblems_of(problem, candidates, processes)
-        first = match_single_jobs(candidates, unmatched, len(problem.couriers))
     elif (uncontested := uncontested_choice(candidates, unmatched, len(problem.couriers))) is not None:
         first = uncontested
     elif len(separate := _subproblems_of(problem, candidates, processes)) > 1:
@@ -245,9 +227,8 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
 
 
 def _subproblems_of(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
-    """Return sets of edges that can be solved separately: several only if that is faster, and without a lookahead."""
-    min_edges = MIN_SPLIT if candidates.all_single() else MIN_SPLIT_SHARED
-    if processes <= 1 or problem.sharing.lookahead_loads > 1 or len(candidates) < min_edges:
+    """Return sets of edges that can be solved separately: several only if that is faster."""
+    if processes <= 1 or len(candidates) < MIN_SPLIT:
         return [np.arange(len(candidates))]
     return subproblems(components(candidates, len(problem.jobs), len(problem.couriers)), processes)
 
@@ -257,16 +238,13 @@ def merged(prepared: PreparedRound, choices: list[Choice]) -> Choice:
     if not choices:
         assert prepared.first is not None, "a round without subproblems has a first choice"
         return prepared.first
-    if len(choices) == 1:
-        return choices[0]
     nothing_planned = np.full_like(prepared.unmatched, MISSING)
-    edge_of, price, bound = nothing_planned.copy(), np.zeros_like(choices[0].price), int(prepared.unmatched.sum())
+    edge_of, price = nothing_planned.copy(), np.zeros_like(choices[0].price)
     for edges, choice in zip(prepared.subproblems, choices, strict=True):
         is_matched = choice.edge_of != MISSING
         edge_of[is_matched] = edges[choice.edge_of[is_matched]]
         price = np.maximum(price, choice.price)
-        bound += choice.bound - int(prepared.unmatched.sum())
-    return Choice(edge_of, price, bound, planned=nothing_planned, cost_without_edge=prepared.unmatched)
+    return Choice(edge_of, price, planned=nothing_planned, cost_without_edge=prepared.unmatched)
 
 
 def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, choosing_s: float = 0.0) -> Assignment:
@@ -278,17 +256,18 @@ def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, 
     edge_of_courier, courier = np.full(len(problem.couriers), MISSING), edge.copy()
     courier[matched] = candidates.courier[chosen]
     edge_of_courier[courier[matched]] = chosen
+    # The route search plans the jobs that can wait, and gives them no edges.
+    is_searched = problem.solver is Solver.ROUTE_SEARCH and choice is prepared.first
     return Assignment(
         courier=courier,
         edge=edge,
         edge_of_courier=edge_of_courier,
         cost=_cost_of_jobs(candidates, choice.cost_without_edge, edge),
-        held=_held_back(problem, candidates, edge),
+        held=np.zeros(edge.size, bool) if is_searched else _held_back(problem, candidates, edge),
         planned=choice.planned,
         price=choice.price,
         candidates=candidates,
         digest=prepared.digest,
-        bound=choice.bound,
         stages_s={**prepared.stages_s, "best_choice": choosing_s, "answer": perf_counter() - started},
     )
 

@@ -65,3 +65,9 @@ FILES = {
         "maximum click-to-door\tpay per order\tguaranteed pay per hour\n320\t4\t4\t40\t90\t10\t15\n"
     ),
 }
+
+
+def cargo_policy(name: str) -> str:
+    """Return the file of a policy in the study of pooled taxis, or else the name, which is that of a preset."""
+    file = Path(__file__).parents[2] / "examples/studies/policies" / f"{name}.toml"
+    return str(file) if file.exists() else name

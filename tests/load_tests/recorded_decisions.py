@@ -26,7 +26,7 @@ from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import TraceReplay
 from load_tests.research.traces import cargo, mdrp
 from load_tests.research.traces.generated import generated_day
-from tests.load_tests.recorded_days import REAL, busiest_part, write_cargo_instance
+from tests.load_tests.recorded_days import REAL, busiest_part, cargo_policy, write_cargo_instance
 
 RECORDED = Path(__file__).with_suffix(".json")
 # The behaviour for each policy.
@@ -57,7 +57,11 @@ def replay(name: str, folder: Path) -> list[events_pb.Event]:
         return _generated_day(*rest)
     if kind == "generated Cargo instance":
         instance = cargo.read_instance(write_cargo_instance(folder))
-        return CargoSimulation(instance, with_cargo_rules(policies.load(rest[0]), instance.network)).run().events
+        return (
+            CargoSimulation(instance, with_cargo_rules(policies.load(cargo_policy(rest[0])), instance.network))
+            .run()
+            .events
+        )
     day = mdrp.read_instance(busiest_part(REAL / kind.removeprefix("mdrp "), folder / "day", ORDERS))
     return MdrpSimulation(day, with_instance_rules(policies.load("mdrp"), day.parameters)).run().events
 

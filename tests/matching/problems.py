@@ -23,7 +23,7 @@ from matching.problem import (
 )
 
 EXCLUDING = [EligibilityFilter.BLOCKED, EligibilityFilter.DECLINED]
-SHARED = Sharing(jobs_per_offer=3, pickup_spread_s=300.0, ready_spread_s=600.0, insertion=Insertion.INSERT)
+SHARED = Sharing(jobs_per_offer=3, jobs_per_courier=5, insertion=Insertion.INSERT)
 
 
 def random_problem(seed: int, jobs: int, couriers: int, **changes: object) -> Problem:
@@ -85,6 +85,8 @@ def random_problem(seed: int, jobs: int, couriers: int, **changes: object) -> Pr
         at_s=0.0,
         budget_s=10.0,
     )
+    if changes.get("sharing", problem.sharing).jobs_per_offer > 1:
+        problem = replace(problem, solver=Solver.ROUTE_SEARCH)
     return replace(problem, **changes)
 
 

@@ -180,12 +180,9 @@ def _sharing(policy: policy_pb.SharingPolicy) -> Sharing:
     return Sharing(
         jobs_per_offer=max(policy.jobs_per_offer, 1),
         jobs_per_courier=max(policy.jobs_per_courier, 1),
-        pickup_spread_s=span(policy.pickup_spread) / SECOND,
-        ready_spread_s=span(policy.ready_spread) / SECOND,
         one_pickup=policy.one_pickup,
         insertion=_INSERTIONS[policy.insertion],
         frozen_stops=policy.frozen_stops,
-        lookahead_loads=max(policy.lookahead_loads, 1),
     )
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import ray
 
 # The results of a replay depend on these distributions.
-DISTRIBUTIONS = ("gig-dispatch", "highspy", "numpy", "ortools")
+DISTRIBUTIONS = ("gig-dispatch", "numpy", "ortools")
 
 
 def installed_versions() -> dict[str, str]:

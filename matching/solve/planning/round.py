@@ -10,7 +10,7 @@ from geo.units import Bools, Ints
 from matching.edges.costs import unmatched_cost
 from matching.edges.graph import Candidates
 from matching.edges.routes import RoutedEdges
-from matching.problem import MISSING, Problem
+from matching.problem import MISSING, Insertion, Problem
 from matching.solve.candidates import NearestPairs, candidates_of, routed_pairs
 from matching.solve.choice import Choice
 from matching.solve.planning.routes import END, RouteCosts
@@ -83,8 +83,9 @@ def _add_offers(costs: RouteCosts, plan: Plan, edges: RoutedEdges) -> Bools:
     routes = plan.routes[:, courier]
     must = _must_begin(costs, routes, courier)
     is_offered[routes[must] // 2] = True
-    # One job for an idle courier has its edge already.
-    needs_edge = must.sum(axis=0) > problem.couriers.idle[courier]
+    # One job for an idle courier has its edge already. That edge is also the best one if accepted stops may move.
+    may_reorder = problem.couriers.plans.reorder & (problem.sharing.insertion is Insertion.REORDER)
+    needs_edge = must.sum(axis=0) > (problem.couriers.idle | may_reorder)[courier]
     routes, courier = routes[:, needs_edge], courier[needs_edge]
     is_later = np.zeros(costs.is_new_pickup.size, bool)
     is_later[: costs.first_accepted] = ~is_offered.repeat(2)

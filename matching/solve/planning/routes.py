@@ -22,6 +22,7 @@ from matching.problem import MISSING, TOLERANCE_S, Columnar, Insertion, Problem
 from matching.problem.jobs import stay_s
 from matching.schedule import finite
 from matching.solve.planning.promises import Promises
+
 # Pads a route. As an index, it selects the last node, which costs nothing.
 END = -1
 NODES_OF_JOB = 2
@@ -176,10 +177,13 @@ class RouteCosts:
         self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
         self._promises = None
         if problem.keep_promises or np.isfinite(np.append(problem.jobs.ride_limit_s, plans.ride_limit_s)).any():
-            served_s, _, _ = self.times(np.pad(self.accepted, ((0, 1), (0, 0)), constant_values=END), np.arange(len(couriers)))
+            served_s, _, _ = self.times(
+                np.pad(self.accepted, ((0, 1), (0, 0)), constant_values=END), np.arange(len(couriers))
+            )
             self._promises = Promises(problem, served_s[:-1].T[self.accepted.T != END], number.size)
         self._reach_s = np.full(number.size, np.inf)
         self._reach_s[self.is_new_pickup] = problem.reach_s()
+
     def _leg_table(self) -> Floats | None:
         """Return the seconds of each profile from every node to every stop, or None if there are too many.
 
@@ -225,6 +229,7 @@ class RouteCosts:
             # A turn in a zone's queue is good for one job: a load that is never unloaded.
             loads.insert(0, (np.bincount(2 * queued, minlength=len(self.nodes.load)), np.ones(len(couriers), np.int64)))
         return loads
+
     # --- Times and costs
 
     def previous(self, routes: Ints, courier: Ints) -> Ints:

@@ -69,8 +69,8 @@ class SolverProcesses:
 
         On a slow machine, the round stops before its work limit, with the best choice so far.
 
-        If no such choice arrives in time, the round uses its first choice and sets ``fell_back``. If
-        there is no first choice either, the future fails with one of SOLVER_ERRORS.
+        If the choice of a subproblem does not arrive in time, the round is matched greedily and sets ``fell_back``. If
+        nothing arrives, the future fails with one of SOLVER_ERRORS.
         """
         self.warm_up()
         return self._rounds.submit(self._solve, problem, limit_s)
@@ -122,7 +122,7 @@ class SolverProcesses:
         started = perf_counter()
         choices = self._choose(problem, prepared, deadline)
         if choices is None:
-            fallback = prepared.first or choose_greedily(problem, prepared.candidates, prepared.unmatched)
+            fallback = choose_greedily(problem, prepared.candidates, prepared.unmatched)
             return replace(build_assignment(problem, prepared, fallback, perf_counter() - started), fell_back=True)
         return build_assignment(problem, prepared, merged(prepared, choices), perf_counter() - started)
 
@@ -145,12 +145,10 @@ class SolverProcesses:
     def _choose(self, problem: Problem, prepared: PreparedRound, deadline: float) -> list[Choice] | None:
         """Return the best choice of each subproblem, or None if a process fails or the time runs out."""
         begun = []
-        problem = replace(problem, stop_after_s=SAFETY_STOP * max(deadline - monotonic(), 0))
         for edges in prepared.subproblems:
-            is_whole = len(prepared.subproblems) == 1
-            part = prepared.candidates if is_whole else prepared.candidates.select(edges)
+            part = prepared.candidates.select(edges)
             asked = monotonic()
-            begun.append(self._begin(choose_best, problem, part, prepared.unmatched))
+            begun.append(self._begin(choose_best, part, prepared.unmatched, len(problem.couriers)))
             deadline += monotonic() - asked
         try:
             return [future.result(max(deadline - monotonic(), 0)) for _, future in begun]

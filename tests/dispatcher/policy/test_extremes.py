@@ -305,7 +305,7 @@ def test_all_values_together_at_one_end_of_their_bounds(end: int, model: str) ->
 
 @pytest.mark.parametrize("end", [0, -1], ids=["least", "most"])
 def test_all_values_at_one_end_with_bundles_that_are_collected_in_one_visit(end: int) -> None:
-    wanted = {"one_pickup": True, "pickup_spread": None, "under_way": False}
+    wanted = {"one_pickup": True, "under_way": False}
     sharing = [
         (path, wanted[path.last.name]) for path in PATHS if path.name in {f"matching.sharing.{n}" for n in wanted}
     ]

@@ -119,12 +119,9 @@ def test_jobs_per_courier_is_at_least_jobs_per_offer() -> None:
         policy.checked(chosen)
 
 
-def test_one_pickup_needs_jobs_from_one_place_and_no_offers_under_way() -> None:
-    spread, under_way = policy.load("mdrp"), policy.load("mdrp")
-    spread.matching.sharing.pickup_spread.seconds = 1
+def test_one_pickup_allows_no_offers_under_way() -> None:
+    under_way = policy.load("mdrp")
     under_way.matching.sharing.under_way = True
-    with pytest.raises(PolicyError, match="pickup_spread: must be 0s if one_pickup is true"):
-        policy.checked(spread)
     with pytest.raises(PolicyError, match="under_way: must be false if one_pickup is true"):
         policy.checked(under_way)
 

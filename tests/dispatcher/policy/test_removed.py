@@ -44,3 +44,18 @@ def test_a_parameter_that_became_a_constant_warns_only_of_another_value(
     event.policy_set.policy.matching.MergeFromString(bytes([7 << 3, alternatives]))
     assert convert(event).policy_set.policy == policy.preset("plain")
     assert ("matching.alternatives_kept" in caplog.text) == is_lost
+
+
+def test_a_file_that_bundles_by_the_flow_loads_with_the_route_search(caplog) -> None:
+    text = 'extends = "plain"\n[matching.sharing]\njobs_per_offer = 2\njobs_per_courier = 2\npickup_spread = "9s"'
+    assert policy.parse(text, "mine").matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
+    assert "mine: matching.sharing.pickup_spread has no effect" in caplog.text
+
+
+def test_a_logged_policy_that_bundles_by_the_flow_gets_the_route_search(caplog) -> None:
+    event = events_pb.Event(policy_set={"policy": policy.preset("shared")})
+    matching = event.policy_set.policy.matching
+    matching.solver = policy_pb.SOLVER_MIN_COST_FLOW
+    matching.sharing.MergeFromString(bytes([8 << 3, 3]))  # lookahead_loads
+    assert convert(event).policy_set.policy == policy.preset("shared")
+    assert not caplog.text

@@ -48,7 +48,7 @@ def term_s(problem: Problem) -> float:
     return float(eligible_pairs(problem).terms[0, TERMS.index("courier_time")]) / MILLI
 
 
-@pytest.mark.parametrize("loads", [1, 3])
+@pytest.mark.parametrize("jobs_per_offer", [1, 3])
 @pytest.mark.parametrize(
     ("shifts_left_s", "reach_s", "expected_s"),
     [
@@ -58,8 +58,8 @@ def term_s(problem: Problem) -> float:
         pytest.param([np.inf], 100.0, 0.5 * 700, id="back no further than the reach"),
     ],
 )
-def test_a_job_costs_the_part_of_the_shift_that_it_takes(shifts_left_s, reach_s, expected_s, loads) -> None:
-    problem = street([600.0], shifts_left_s, max_reach_s=reach_s, sharing=Sharing(lookahead_loads=loads))
+def test_a_job_costs_the_part_of_the_shift_that_it_takes(shifts_left_s, reach_s, expected_s, jobs_per_offer) -> None:
+    problem = street([600.0], shifts_left_s, max_reach_s=reach_s, sharing=Sharing(jobs_per_offer=jobs_per_offer))
     assert term_s(problem) == pytest.approx(expected_s, rel=1e-3)
 
 

@@ -81,7 +81,7 @@ def test_jobs_of_a_crowd_beyond_a_limit_count_as_truncated(monkeypatch, bound) -
 
 @pytest.mark.full
 def test_a_crowd_is_also_served_in_one_round_with_bundles() -> None:
-    problem = replace(concert(120, 400, 10), sharing=SHARED)
+    problem = replace(concert(120, 400, 10), sharing=SHARED, solver=Solver.ROUTE_SEARCH)
     found = solve(problem)
     assert found.matched.sum() >= 110
     assert not found.candidates.truncated.size

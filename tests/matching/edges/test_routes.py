@@ -15,6 +15,7 @@ from matching.filters.plan_check import check_plan
 from matching.problem import Insertion, Problem, Sharing
 from matching.schedule import gather_points, schedule_orders
 from matching.solve.candidates import eligible_pairs
+from matching.solve.round import solve
 from tests.matching.problems import SHARED, random_problem, under_way
 
 SEEDS = st.integers(0, 10**6)
@@ -29,7 +30,7 @@ def shared_problem(
 @given(SEEDS, st.booleans())
 def test_every_route_passes_the_plan_check_with_the_same_times(seed, keep) -> None:
     problem = shared_problem(seed, keep_promises=keep)
-    candidates = eligible_pairs(problem)
+    candidates = solve(problem).candidates
     assert candidates.routes is not None
     for edge in range(len(candidates)):
         courier = int(candidates.courier[edge])

@@ -6,11 +6,10 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from matching.deterministic_time import DeterministicTime
 from matching.edges.costs import unmatched_cost
-from matching.problem import MISSING, Sharing
+from matching.problem import MISSING, Sharing, Solver
 from matching.solve.candidates import eligible_pairs
-from matching.solve.choice import choose
+from matching.solve.choice import choose_best
 from matching.solve.round import components, solve, subproblems
 from tests.matching.problems import SHARED, random_problem
 
@@ -19,13 +18,15 @@ SEEDS = st.integers(0, 10**6)
 
 @given(SEEDS, st.integers(1, 4), st.booleans())
 def test_parts_solved_separately_cost_the_same_as_the_whole(seed, count, share) -> None:
-    problem = random_problem(seed, 25, 25, max_reach_s=150.0, sharing=SHARED if share else Sharing())
+    problem = random_problem(
+        seed, 25, 25, max_reach_s=150.0, solver=Solver.MIN_COST_FLOW, sharing=SHARED if share else Sharing()
+    )
     candidates, unmatched = eligible_pairs(problem), unmatched_cost(problem)
     whole = solve(problem)
     component = components(candidates, 25, 25)
     edge_of = np.full(25, MISSING)
     for part in subproblems(component, count):
-        choice = choose(candidates.select(part), unmatched, 25, DeterministicTime())
+        choice = choose_best(candidates.select(part), unmatched, 25)
         mine = np.flatnonzero(choice.edge_of != MISSING)
         edge_of[mine] = part[choice.edge_of[mine]]
     edges = np.unique(edge_of[edge_of != MISSING])

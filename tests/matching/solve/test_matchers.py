@@ -27,10 +27,9 @@ def with_plans(seed: int, **changes: object) -> Problem:
 
 @pytest.mark.parametrize("solver", Solver)
 @costly()
-@given(SEEDS, st.sampled_from([0, 1, 2]))
-def test_the_built_in_matcher_gives_the_assignment_of_a_round_without_a_matcher(solver, seed, loads) -> None:
-    sharing = replace(BUNDLES, lookahead_loads=loads)
-    problem = with_plans(seed, solver=solver, sharing=sharing) if loads else random_problem(seed, 9, 9, solver=solver)
+@given(SEEDS, st.booleans())
+def test_the_built_in_matcher_gives_the_assignment_of_a_round_without_a_matcher(solver, seed, has_plans) -> None:
+    problem = with_plans(seed, solver=solver) if has_plans else random_problem(seed, 9, 9, solver=solver)
     shown = MatchingProblem(problem)
     found, expected = assignment_of(shown, best_routes(shown)), solve(problem)
     for name in ("courier", "edge", "cost", "held", "planned", "price", "digest"):
@@ -76,6 +75,32 @@ def test_the_built_in_matcher_finds_the_least_total_of_other_costs(seed) -> None
     table[candidates.job, candidates.courier] = cost_s
     chosen = assignment_of(shown, best_routes(shown, cost_s, np.full(8, 100))).edge
     assert sum(100 if edge == MISSING else cost_s[edge] for edge in chosen) == table[linear_sum_assignment(table)].sum()
+
+
+@pytest.mark.parametrize(("bundle_s", "is_chosen"), [(-1.0, True), (1e4, False)])
+def test_other_costs_decide_between_a_bundle_and_its_single_jobs(bundle_s, is_chosen) -> None:
+    shown = MatchingProblem(random_problem(3, 30, 15, sharing=SHARED))
+    is_single = shown.candidates.is_single()
+    found = assignment_of(shown, best_routes(shown, np.where(is_single, 99.9, bundle_s), np.full(30, 100)))
+    assert set(np.isin(np.flatnonzero(~is_single), found.edge)) == {is_chosen}
+    assert is_single[found.edge[found.matched]].any()
+
+
+def test_a_matcher_can_return_bundles_that_are_no_candidates() -> None:
+    problem = random_problem(3, 30, 15, sharing=SHARED)
+    shown, expected = MatchingProblem(replace(problem, solver=Solver.GREEDY_NEAREST)), solve(problem)
+    jobs = expected.candidates.members((expected.candidates.jobs != MISSING).sum(axis=1).tolist().index(2))
+    found = assignment_of(shown, [(job, expected.courier[job]) for job in jobs])
+    assert shown.candidates.all_single()
+    assert found.candidates.members(found.edge[jobs[0]]) == jobs
+
+
+@pytest.mark.parametrize("solver", Solver)
+def test_a_matchers_pair_is_held_back_while_its_courier_is_on_another_job(solver) -> None:
+    problem = random_problem(1, 6, 8, solver=solver)
+    shown = MatchingProblem(replace(problem, couriers=replace(problem.couriers, free_later=np.ones(8, bool))))
+    job, courier = shown.candidates.job[0], shown.candidates.courier[0]
+    assert assignment_of(shown, [(job, courier)]).held[job]
 
 
 NUMBERS = st.integers(-2, 9) | st.sampled_from([None, True, 1.0, float("nan"), "1", 10**30, (), [1, [2]]])

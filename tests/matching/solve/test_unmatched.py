@@ -5,16 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.edges.costs import LIMIT, unmatched_cost
 from matching.problem import MISSING, Problem, Sharing, Weights
-from matching.solve import choice
 from matching.solve.assignment import Assignment
-from matching.solve.bundles.set_partition import Selection
-from matching.solve.round import build_assignment, prepare, solve, unmatched_penalty
+from matching.solve.round import prepare, solve, unmatched_penalty
 from matching.solve.single import min_cost_flow
 from tests.matching.problems import SHARED, random_problem, under_way
 from tests.support.rounds import crowded
@@ -38,8 +35,7 @@ WEIGHTS = st.builds(
 )
 # Seconds that a job has waited: up to two days.
 AGES = st.sampled_from([0.0, 900.0, 7_200.0, 172_800.0])
-AHEAD = replace(SHARED, lookahead_loads=3)
-SHARINGS = st.sampled_from([Sharing(), SHARED, AHEAD])
+SHARINGS = st.sampled_from([Sharing(), SHARED])
 
 
 def aged(problem: Problem, age_s: float) -> Problem:
@@ -66,7 +62,7 @@ def unmatched_with_free_candidates(problem: Problem, assignment: Assignment) -> 
 @given(SEEDS, WEIGHTS, AGES, SHARINGS, st.booleans())
 def test_no_job_stays_unmatched_while_one_of_its_candidates_is_free(seed, weights, age_s, sharing, with_plans) -> None:
     problem = aged(random_problem(seed, 8, 8, weights=weights, sharing=sharing), age_s)
-    if with_plans and sharing != AHEAD:
+    if with_plans:
         problem = under_way(problem, seed)
     assert unmatched_with_free_candidates(problem, solve(problem)) == []
 
@@ -116,20 +112,9 @@ def test_busy_couriers_do_not_raise_the_unmatched_penalty(seed) -> None:
 
 
 @given(SEEDS)
-def test_jobs_that_an_interrupted_selection_leaves_are_still_matched(seed) -> None:
-    """An empty selection simulates one that was interrupted."""
-    problem = random_problem(seed, 8, 8, sharing=SHARED)
-    prepared = prepare(problem)
-    couriers = len(problem.couriers)
-
-    def nothing(*_: object) -> Selection:
-        return Selection(np.zeros(0, np.int64), 0, np.zeros(couriers, np.int64))
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(choice, "select", nothing)
-        best = choice.choose_best(problem, prepared.candidates, prepared.unmatched)
-    assignment = build_assignment(problem, prepared, best)
-    assert unmatched_with_free_candidates(problem, assignment) == []
+def test_jobs_that_an_interrupted_search_leaves_are_still_matched(seed) -> None:
+    problem = random_problem(seed, 20, 20, sharing=SHARED, budget_s=0.0)
+    assert unmatched_with_free_candidates(problem, solve(problem)) == []
 
 
 def test_the_highest_costs_do_not_overflow_the_flow() -> None:

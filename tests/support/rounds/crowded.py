@@ -44,7 +44,7 @@ QUEUE_ZONES = 3
 SHARED = (
     Sharing(),
     Sharing(insertion=Insertion.INSERT, frozen_stops=1),
-    Sharing(jobs_per_offer=2, pickup_spread_s=180.0, ready_spread_s=300.0, insertion=Insertion.INSERT),
+    Sharing(jobs_per_offer=2, jobs_per_courier=5, insertion=Insertion.INSERT),
     Sharing(insertion=Insertion.REORDER),
     Sharing(insertion=Insertion.APPEND),
 )
@@ -69,7 +69,7 @@ def generated_round(seed: int, largest: int = 60, sharing: Sharing | None = None
         exclusions=_exclusions(rng, jobs, couriers),
         travel=TRAVEL,
         weights=WEIGHTS,
-        solver=Solver.MIN_COST_FLOW,
+        solver=Solver.ROUTE_SEARCH if sharing.jobs_per_offer > 1 else Solver.MIN_COST_FLOW,
         candidates_per_job=int(rng.choice([5, 10, 20])),
         max_reach_s=float(rng.choice([300.0, 600.0, 1200.0])),
         at_s=0.0,

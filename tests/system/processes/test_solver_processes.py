@@ -1,4 +1,4 @@
-"""Solver processes give the same answer as a local call. If one fails, the round uses its first solution."""
+"""Solver processes give the same answer as a local call. If one fails, the round is matched greedily."""
 
 from __future__ import annotations
 
@@ -11,12 +11,11 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from matching.problem import MISSING, Problem, Sharing
-from matching.solve import round as round_module
-from matching.solve.choice import choose_best
+from matching.problem import MISSING, Problem
+from matching.solve.choice import choose_best, choose_greedily
 from matching.solve.round import build_assignment, merged, prepare, solve
 from services.worker.dispatch.solver_processes import SolverProcesses
-from tests.matching.problems import SHARED, random_problem
+from tests.matching.problems import random_problem
 
 AMPLE_S = 60.0
 
@@ -41,14 +40,14 @@ def pids(solvers: SolverProcesses) -> list[int]:
 
 def two_regions(seed: int = 3) -> Problem:
     """Return a round of two separate regions, large enough to be solved in parallel."""
-    problem = random_problem(seed, 160, 160, max_reach_s=900.0, sharing=replace(SHARED, jobs_per_offer=2))
+    problem = random_problem(seed, 1000, 2000, max_reach_s=900.0)
     jobs, couriers = problem.jobs, problem.couriers
-    apart = np.arange(160) % 2 * 5.0
+    apart = np.arange(2000) % 2 * 5.0
     return replace(
         problem,
-        candidates_per_job=30,
+        candidates_per_job=70,
         budget_s=AMPLE_S,
-        jobs=replace(jobs, longitude=jobs.longitude + apart, to_longitude=jobs.to_longitude + apart),
+        jobs=replace(jobs, longitude=jobs.longitude + apart[:1000], to_longitude=jobs.to_longitude + apart[:1000]),
         couriers=replace(couriers, longitude=couriers.longitude + apart),
     )
 
@@ -71,32 +70,32 @@ def test_parts_solved_in_parallel_cost_the_same_as_the_whole(solvers) -> None:
     assert len(prepare(problem, 2).subproblems) == 2
     apart, whole = solvers.submit(problem, AMPLE_S).result(60), solve(problem)
     assert (apart.total_cost, apart.digest, apart.fell_back) == (whole.total_cost, whole.digest, False)
-    assert apart.bound <= apart.total_cost
     assert np.unique(apart.edge[apart.matched]).size == (apart.edge_of_courier != MISSING).sum()
 
 
-def test_large_rounds_without_bundles_are_also_split(monkeypatch) -> None:
-    monkeypatch.setattr(round_module, "MIN_SPLIT", 10)
-    problem = replace(two_regions(), sharing=Sharing())
+def test_the_parts_of_a_large_round_give_the_prices_of_the_whole() -> None:
+    problem = two_regions()
     prepared = prepare(problem, 2)
     assert (prepared.first, len(prepared.subproblems)) == (None, 2)
     choices = [
-        choose_best(problem, prepared.candidates.select(edges), prepared.unmatched) for edges in prepared.subproblems
+        choose_best(prepared.candidates.select(edges), prepared.unmatched, len(problem.couriers))
+        for edges in prepared.subproblems
     ]
     apart, whole = build_assignment(problem, prepared, merged(prepared, choices)), solve(problem)
-    assert apart.total_cost == apart.bound == whole.total_cost
+    assert apart.total_cost == whole.total_cost
     assert (apart.price == whole.price).all()
 
 
 @pytest.mark.parametrize("blow", [signal.SIGSTOP, signal.SIGKILL])
-def test_if_a_solver_of_a_part_fails_the_first_solution_applies(solvers, blow) -> None:
+def test_if_a_solver_of_a_part_fails_the_greedy_choice_applies(solvers, blow) -> None:
     _, second = pids(solvers)
     problem = two_regions()
     os.kill(second, blow)
     answer = solvers.submit(problem, 3.0).result(60)
-    first = prepare(problem).first
+    prepared = prepare(problem)
+    greedy = choose_greedily(problem, prepared.candidates, prepared.unmatched)
     assert answer.fell_back
-    assert answer.edge.tolist() == first.edge_of.tolist()
+    assert answer.edge.tolist() == greedy.edge_of.tolist()
     assert not solvers.submit(problem, AMPLE_S).result(60).fell_back
 
 

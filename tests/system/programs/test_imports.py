@@ -18,7 +18,7 @@ from services.cli.main import COMMANDS
 ROOT = Path(__file__).parents[3]
 LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP
 HEAVY = (
-    *("numpy", "pandas", "polars", "scipy", "shapely", "ortools", "highspy", "pyarrow", "plotly", "optuna"),
+    *("numpy", "pandas", "polars", "scipy", "shapely", "ortools", "pyarrow", "plotly", "optuna"),
     *("grpc", "aiohttp", "asyncpg", "h3", "protovalidate", "prometheus_client", "load_tests.research.traces"),
 )
 # Runs a command as the script `gig` does, and then prints the modules that are imported.

@@ -204,7 +204,6 @@ def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> pol
     matching.ClearField("promise")
     if matching.HasField("sharing"):
         matching.sharing.one_pickup, matching.sharing.under_way = True, False
-        matching.sharing.pickup_spread.FromSeconds(0)
     for name in ("travel", "surge", "nudges", "floor", "plausibility"):
         adapted.ClearField(name)
     adapted.currency_code = "USD"

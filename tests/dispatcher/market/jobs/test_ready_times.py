@@ -28,7 +28,6 @@ def market(jobs_per_offer: int = 1) -> Bench:
     chosen.matching.lead_time.seconds = 2400
     sharing = chosen.matching.sharing
     sharing.jobs_per_offer = sharing.jobs_per_courier = jobs_per_offer
-    sharing.pickup_spread.seconds = sharing.ready_spread.seconds = 600
     chosen.fares[1].waiting_per_minute, chosen.fares[1].waiting_free.seconds = 30, 180
     chosen.matching.promise.probability = 0.9
     estimates = chosen.jobs.estimates

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from dispatcher.market import Market, PositionDelta
 from dispatcher.market.job_model.stops import keys_of, plan_stop
 from dispatcher.market.rounds.columns import skill_columns
-from matching.filters.evaluation import LaterCheck
+from matching.filters.evaluation import CapableCouriers
 from matching.filters.plan_check import check_plan
 from matching.filters.registry import EligibilityFilter
 from matching.solve.candidates import eligible_pairs
@@ -60,13 +60,15 @@ def test_a_round_offers_jobs_to_couriers_with_the_skills_and_counts_the_others(
     opened = bench.market.problem(PositionDelta.none(), bench.now)
     assert opened is not None
     problem = opened.problem
-    candidates, may_follow = eligible_pairs(problem), LaterCheck(problem).may_follow
+    candidates = eligible_pairs(problem)
+    capable = CapableCouriers.of(problem, np.zeros_like(candidates.removed))
+    is_capable = capable.has(np.arange(len(jobs)), np.arange(len(couriers))[:, None])
     for job, wanted in enumerate(jobs):
         allowed = [courier for courier, has in enumerate(couriers) if wanted <= has]
         asked = set(candidates.courier[candidates.job == job].tolist())
         assert asked <= set(allowed)
         assert len(asked) == min(len(allowed), problem.candidates_per_job)
-        assert np.flatnonzero(may_follow[:, job]).tolist() == allowed
+        assert np.flatnonzero(is_capable[:, job]).tolist() == allowed
         assert candidates.removed[job, EligibilityFilter.SKILLS] == len(couriers) - len(allowed)
     for event in bench.take(bench.market.settle(opened, solve(problem), bench.now))[1:]:
         offer = event.offer_made.offer

@@ -26,7 +26,7 @@ from load_tests.research.simulation.instances.cargo import (
 from load_tests.research.simulation.instances.cargo_check import Limits, limits_of, violations, with_cargo_rules
 from load_tests.research.traces.cargo import read_instance
 from services.cli.main import app
-from tests.load_tests.recorded_days import write_cargo_instance
+from tests.load_tests.recorded_days import cargo_policy, write_cargo_instance
 from tests.sizes import full_only
 
 
@@ -37,7 +37,9 @@ def trace(tmp_path_factory, size) -> Path:
 
 def play(trace: Path, name: str, vehicles: int | None = None) -> CargoDay:
     instance = read_instance(trace)
-    return CargoSimulation(instance, with_cargo_rules(policy.load(name), instance.network), vehicles).run()
+    return CargoSimulation(
+        instance, with_cargo_rules(policy.load(cargo_policy(name)), instance.network), vehicles
+    ).run()
 
 
 @pytest.fixture(scope="module")

@@ -27,7 +27,7 @@ SEEDS = st.integers(0, 10_000)
 
 def searching(problem: Problem, **changes: object) -> Problem:
     sharing = replace(SHARING, insertion=problem.sharing.insertion, frozen_stops=problem.sharing.frozen_stops)
-    commitment = Commitment(next_round_s=900.0)
+    commitment = Commitment(wait_while_safe=True, next_round_s=900.0)
     return replace(problem, **{"solver": Solver.ROUTE_SEARCH, "sharing": sharing, "commitment": commitment} | changes)
 
 
@@ -80,10 +80,8 @@ def test_a_plan_has_each_job_once_with_an_eligible_courier_and_keeps_accepted_st
 def test_the_search_compares_couriers_by_the_cost_that_offers_name(seed: int) -> None:
     """The two costs of a job differ by the same amount for all of its couriers."""
     problem = busy(seed)
-    # The search knows neither reach nor ride limits, and counts a wait at the pickup as pickup time.
-    plans = replace(problem.couriers.plans, ride_limit_s=np.full(len(problem.couriers.plans), np.inf))
-    couriers, weights = replace(problem.couriers, plans=plans), replace(problem.weights, pickup_time=0.0)
-    problem = replace(problem, couriers=couriers, weights=weights, max_reach_s=1e5)
+    # The search counts a wait at the pickup as pickup time.
+    problem = replace(problem, weights=replace(problem.weights, pickup_time=0.0), commitment=Commitment())
     costs, pairs = RouteCosts(problem, DeterministicTime()), eligible_pairs(problem)
     routes = np.pad(costs.accepted, ((0, 3), (0, 0)), constant_values=END)[:, pairs.courier]
     added = costs.with_jobs(routes, pairs.courier, pairs.job)[1] - costs.of(routes, pairs.courier)

@@ -1,1 +1,0 @@
-"""Match couriers with bundles of jobs, as a set partitioning problem."""
