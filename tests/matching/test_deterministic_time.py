@@ -56,7 +56,7 @@ def test_a_round_at_its_work_limit_gives_the_same_result_with_any_clock(monkeypa
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize(("orders", "budget_s"), [(50, 0.07), (200, 0.17), (200, 0.3)])
+@pytest.mark.parametrize(("orders", "budget_s"), [(50, 0.05), (200, 0.17), (200, 0.3)])
 def test_a_round_counts_at_most_5_percent_more_work_than_its_limit(monkeypatch, orders, budget_s) -> None:
     started: list[DeterministicTime] = []
 

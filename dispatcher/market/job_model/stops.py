@@ -31,6 +31,7 @@ SAME_PLACE_M = 100
 PICKUP, DROPOFF, BETWEEN = job_pb.STOP_PURPOSE_PICKUP, job_pb.STOP_PURPOSE_DROPOFF, job_pb.STOP_PURPOSE_BETWEEN
 SECOND_ATTEMPT, RETURN = job_pb.STOP_PURPOSE_SECOND_ATTEMPT, job_pb.STOP_PURPOSE_RETURN
 HANDOVER = job_pb.STOP_PURPOSE_HANDOVER
+PARCEL = types_pb.GOODS_PARCEL
 _NAMES = {
     PICKUP: "pickup",
     DROPOFF: "drop-off",
@@ -195,7 +196,7 @@ def end_stop(job: job_pb.Job, stop: job_pb.JobStop, at: Timestamp, *, failed: bo
 
 def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
     """End the stops before the last one whose reports the app has skipped, in place. Return whether there are any."""
-    skipped = [stop for stop in job.stops[:LAST] if stop.state == job_pb.STOP_STATE_OPEN]
+    skipped = open_stops(job)[:LAST]
     for stop in skipped:
         end_stop(job, stop, at)
     return bool(skipped)

@@ -29,6 +29,7 @@ from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
 from matching.problem import MISSING, Problem, Solver
+from matching.schedule import MOST_PLACES
 from matching.solve.assignment import Assignment
 from matching.solve.matchers import MatchingProblem, assignment_of
 
@@ -207,12 +208,14 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
 def outcome(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str, int]]:
     """Return the number of the courier who gets an offer of each job, or 0, and that of each planned job's courier.
 
-    A job is planned if the round has chosen its courier, but the offer can wait.
+    A job is planned if the round has chosen its courier, but the offer can wait. A tour is in the order of its doors.
     """
     offered = assignment.matched & ~assignment.held
     assigned = round_.numbers[assignment.courier] * offered
     later = np.where(assignment.held, assignment.courier, assignment.planned)
     jobs = (later != MISSING).nonzero()[0].tolist()
+    if assignment.door is not None:
+        jobs.sort(key=assignment.door.item)
     return assigned.tolist(), {round_.job_ids[job]: round_.numbers.item(later.item(job)) for job in jobs}
 
 
@@ -257,7 +260,8 @@ def _round_settled(
 
 def without_candidates(round_: Round, assignment: Assignment) -> list[str]:
     """Return the ids of the jobs without an eligible courier in reach."""
-    candidates = assignment.candidates
-    no_candidate = np.ones(len(round_.job_ids), bool)
+    candidates, problem = assignment.candidates, round_.problem
+    # A round does not try parcels behind very long plans.
+    no_candidate = ~(problem.jobs.is_parcel & (problem.couriers.plans.lengths > MOST_PLACES).any())
     no_candidate[candidates.jobs[candidates.jobs != MISSING]] = False
     return [round_.job_ids[job] for job in np.flatnonzero(no_candidate).tolist()]
