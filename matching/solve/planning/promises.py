@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import numpy as np
 
 from geo.units import Bools, Floats, Ints
 from matching.problem import MISSING, TOLERANCE_S, Problem
+from matching.schedule import finite
 
 
 class Promises:
@@ -52,12 +55,10 @@ def _kept_times(problem: Problem, courier: Ints) -> tuple[Floats, Floats]:
 
     They are infinite if the courier would be late even from the pickup.
     """
-    ride = problem.rides().by(np.arange(len(problem.jobs)), courier[:, None])
-    # Without a route the times are undefined, and the courier is not eligible.
-    with np.errstate(invalid="ignore"):
-        pickup_s = ride.pickup_by_s()
-        # The last stop is late if any stop before it is, unless the courier waits for it anyway.
-        dropoff_s = np.min([due_s + ride.ride_s - ride_s for ride_s, _, due_s, _ in ride.stops[1:]], axis=0)
-        dropoff_s = np.maximum(dropoff_s, ride.stops[-1][1])
+    rides = problem.rides()
+    ride = replace(rides, leg_s=finite(rides.leg_s)).by(np.arange(len(problem.jobs)), courier[:, None])
+    # The last stop is late if any stop before it is, unless the courier waits for it anyway.
+    dropoff_s = np.min([due_s + ride.ride_s - ride_s for ride_s, _, due_s, _ in ride.stops[1:]], axis=0)
+    pickup_s, dropoff_s = ride.pickup_by_s(), np.maximum(dropoff_s, ride.stops[-1][1])
     is_kept = pickup_s >= np.maximum(problem.jobs.ready_in_s, 0)
     return np.where(is_kept, pickup_s, np.inf), np.where(is_kept, dropoff_s, np.inf)

@@ -25,6 +25,7 @@ from matching.solve.planning.promises import Promises
 
 # Pads a route. As an index, it selects the last node, which costs nothing.
 END = -1
+# A job that has its courier to itself is late rather than never, so promises only limit routes of more nodes.
 NODES_OF_JOB = 2
 # The times of a job that must yield to others count this much.
 YIELDING_SHARE = 0.2

@@ -21,7 +21,7 @@ from itertools import cycle
 import numpy as np
 
 from geo.units import Bools, Floats, Ints
-from matching.edges.costs import MILLI
+from matching.edges.costs import MILLI, TERMS
 from matching.edges.graph import first_of_each, rank_in_group
 from matching.problem import MISSING
 from matching.solve.planning.routes import END, RouteCosts
@@ -40,6 +40,7 @@ JOBS_PER_RUIN, MOST_RUINS, LARGEST_RUIN = 20, 50, 9
 # Chance adds up to RUIN_NOISE_S to the distance of a job from a ruin, and multiplies its regret by up to REGRET_NOISE.
 RUIN_NOISE_S, REGRET_NOISE = 300.0, 3.0
 # A job without a route costs this much more than the policy says, so that it gets any route that is allowed.
+# It grows with the largest weight of a second.
 UNPLANNED_S = 100_000.0
 
 
@@ -103,7 +104,8 @@ class RouteSearch:
     def __init__(self, costs: RouteCosts, job: Ints, courier: Ints, unmatched: Ints) -> None:
         self._costs, self._job, self._courier, self._rank = costs, job, courier, rank_in_group(job)
         self._keys = np.sort(job * len(costs.problem.couriers) + courier)
-        self._unplanned_s = unmatched / MILLI + UNPLANNED_S
+        scale = max(1.0, *(getattr(costs.problem.weights, term) for term in TERMS if term != "income_gap"))
+        self._unplanned_s = unmatched / MILLI + scale * UNPLANNED_S
         # The same round makes the same choices on every machine.
         self._random = np.random.Generator(np.random.PCG64(int(costs.problem.at_s) % 2**32))
 

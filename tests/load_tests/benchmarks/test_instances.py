@@ -132,6 +132,7 @@ def test_a_solution_that_breaks_a_rule_ends_the_command_with_that_rule(tmp_path:
     assert run(day).exit_code == 0
     across_restaurants = with_instance_rules(policy.load("mdrp"), read_instance(day).parameters)
     across_restaurants.matching.sharing.one_pickup = False
+    across_restaurants.matching.commitment.wait_while_safe = False
     monkeypatch.setattr(instances, "with_instance_rules", lambda *_: across_restaurants)
     done = run(day)
     assert done.exit_code == FAILED
