@@ -64,6 +64,8 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator asked to consider all couriers again for job {jobs}."),
         pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} of job {jobs}."),
         pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator completed job {jobs}."),
+        pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a late report about job {jobs}."),
+        pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator refused a late report about job {jobs}."),
         pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} at {stop}."),
         pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator queued job {jobs} again after it had expired."),
         pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after the pickup."),
@@ -336,6 +338,8 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     is_courier, currency = person_id == body.courier_id, body.postings.currency_code
     rule = N_("The pay stays the same.") if is_courier else N_("The fare covers only the way to the last served stop.")
     own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
+    if any(leg.line == types_pb.PRICE_LINE_KIND_CANCELLATION for leg in own):
+        rule = N_("Ending a job after the pickup costs at least the cancellation fee.")
     is_pay_held = is_courier and any(leg.held for leg in own)
     lines = "; ".join(
         f"{sentence_of(leg, language)}: "

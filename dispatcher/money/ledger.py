@@ -18,6 +18,7 @@ BASE = types_pb.PRICE_LINE_KIND_BASE
 TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
 # Lines that clients pay to couriers in addition to the fare. They do not count as earnings.
 PASSED_ON = frozenset({TIP, EXPENSE})
+CANCELLATION = types_pb.PRICE_LINE_KIND_CANCELLATION
 CLIENT, COURIER, REVIEWER = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_REVIEWER
 PLATFORM, TAX = types_pb.ACCOUNT_PLATFORM, types_pb.ACCOUNT_TAX
 ACCOUNTS = max(types_pb.Account.values()) + 1
@@ -56,12 +57,17 @@ def failure_after_pickup(
     The client pays the ``charged`` lines, with their tax. The courier gets the full pay. The platform bears the rest.
     """
     fare = sum(line.minor_units for line in charged)
-    tax = tax_inside(fare, tax_basis_points)
+    tax = tax_inside(_taxed(charged), tax_basis_points)
     legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, why_of(line)) for line in charged]
     pay = job.pay.total.minor_units
     legs += _pay_legs(job.pay.lines, job.courier_id)
     legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
     return _postings(job.pay.total.currency_code, legs)
+
+
+def _taxed(charged: Iterable[types_pb.PriceLine]) -> int:
+    """Return the sum of a client's lines that include tax."""
+    return sum(line.minor_units for line in charged if line.kind not in (EXPENSE, CANCELLATION))
 
 
 def handover(job: job_pb.Job, lines: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
@@ -83,8 +89,7 @@ def held(review: transparency_pb.Review, client_id: str, currency: str, tax_basi
 
 def released(review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int) -> types_pb.Postings:
     """Return the postings that release the money of a review. The platform bears what the client does not pay."""
-    untaxed = (EXPENSE, types_pb.PRICE_LINE_KIND_CANCELLATION)
-    fare = sum(line.minor_units for line in review.held_charges if line.kind not in untaxed)
+    fare = _taxed(review.held_charges)
     why = reason(types_pb.REASON_CODE_RELEASED)
     legs = [_leg(CLIENT, client_id, -line.minor_units, line.kind, why) for line in review.held_charges]
     legs += [_leg(COURIER, review.subject_id, line.minor_units, line.kind, why) for line in review.held_pay]
@@ -115,31 +120,24 @@ def expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine
 
 
 def lost_contact(
-    job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int, *, rest: bool = False
+    job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
 ) -> types_pb.Postings:
     """Return the postings of a job that the market ends because the courier's phone is silent.
 
     The client pays a share of the fare, and the courier gets a share of each pay line, both in hundredths of a percent.
     The tax is the part included in what is charged. The platform bears the difference.
-    ``rest``: post what these shares have left of fare and pay, because the job was done after all.
     """
-
-    def part(amount: int, basis_points: int) -> int:
-        first = rounded(amount * basis_points, BASIS_POINTS)
-        return amount - first if rest else first
-
-    fare = part(job.fare.total.minor_units, fare_basis_points)
-    tax = tax_inside(fare, tax_basis_points)
-    paid_basis_points, currency = part(BASIS_POINTS, pay_basis_points), job.pay.total.currency_code
+    fare = rounded(job.fare.total.minor_units * fare_basis_points, BASIS_POINTS)
+    tax, currency = tax_inside(fare, tax_basis_points), job.pay.total.currency_code
 
     def why(line: types_pb.PriceLine) -> Why:
-        if paid_basis_points == BASIS_POINTS:
+        if pay_basis_points == BASIS_POINTS:
             return why_of(line)
-        share, whole = Value(basis_points=paid_basis_points), money_value(line.minor_units, currency)
+        share, whole = Value(basis_points=pay_basis_points), money_value(line.minor_units, currency)
         return reason(types_pb.REASON_CODE_SHARE_OF_LINE, share, whole, nested(why_of(line)))
 
     paid = [
-        _leg(COURIER, job.courier_id, part(line.minor_units, pay_basis_points), line.kind, why(line))
+        _leg(COURIER, job.courier_id, rounded(line.minor_units * pay_basis_points, BASIS_POINTS), line.kind, why(line))
         for line in job.pay.lines
     ]
     legs = [
@@ -151,11 +149,31 @@ def lost_contact(
     return _postings(currency, legs)
 
 
+def late_work(
+    job: job_pb.Job, courier_id: str, earned: int, paid: int, fare: int, tax_basis_points: int
+) -> types_pb.Postings:
+    """Return the postings of work that an operator accepts afterwards.
+
+    The courier gets what they have ``earned`` beyond what is ``paid``. The client pays ``fare`` more. An earlier fee
+    becomes a part of the fare, and so includes tax.
+    """
+    pay, currency = max(earned - paid, 0), job.fare.total.currency_code
+    tax = tax_inside(job.money.fare_minor_units + fare, tax_basis_points) - job.money.tax_minor_units if fare else 0
+    why = reason(types_pb.REASON_CODE_LATE_WORK, money_value(earned, currency), money_value(paid, currency))
+    legs = [
+        _leg(CLIENT, job.client_id, -fare, BASE),
+        _leg(COURIER, courier_id, pay, BASE, why),
+        _leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _leg(PLATFORM, "", fare - tax - pay, BASE),
+    ]
+    return _postings(currency, legs)
+
+
 def cancellation(job: job_pb.Job, courier_id: str, row: policy_pb.CancellationRow | None) -> types_pb.Postings | None:
     """Return the postings of a cancellation: the client's fee, shared out, and the courier's compensation."""
     if row is None:
         return None
-    line = types_pb.PRICE_LINE_KIND_CANCELLATION
+    line = CANCELLATION
     share = rounded(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS) if courier_id else 0
     compensation = row.compensation_minor_units if courier_id else 0
     currency = job.fare.total.currency_code

@@ -20,10 +20,10 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import (
     for_person,
-    job_for_courier,
     job_for_vendor,
     redact_change_for_client,
     redact_job_for_client,
+    redact_job_for_courier,
 )
 from dispatcher.languages.reasons import sentence, with_sentences
 from dispatcher.log import proof_files
@@ -43,7 +43,7 @@ from gig.v1.types_pb2 import Reason
 from services.worker.host.devices import devices_of
 from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
-from services.worker.privacy.courier_trail import CourierTrail
+from services.worker.privacy.courier_trail import CourierTrail, Row
 from services.worker.privacy.export_schema import SCHEMA_FILE, schema
 from services.worker.privacy.media_types import media_type_of
 
@@ -56,7 +56,6 @@ ROUND_TAG = events_pb.Event(round_settled=events_pb.RoundSettled()).SerializeToS
 OF_SERIES = bodies_with("series")
 PHASES = ("offline", "waiting", "to_pickup", "at_pickup", "with_job")
 
-Row = dict[str, Any]
 
 # Limits how many archives are built at the same time, because each uses a connection to the database.
 _building = asyncio.Semaphore(2)
@@ -81,7 +80,7 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
     await check_known(pool, market_id, person_id)
     with ExitStack() as stack:
         locations, offers, work_log = (stack.enter_context(tempfile.TemporaryFile("w+")) for _ in range(3))
-        if person_id in queries.couriers(served.market):
+        if is_courier := person_id in queries.couriers(served.market):
             trail = CourierTrail(person_id, locations, offers, work_log, await _dropoffs(pool, market_id, person_id))
             await read_trail(pool, market_id, trail, last, queries.policy(served.market).currency_code)
         profile = _profile(served.market, person_id, served.clock.now(), measured_us)
@@ -108,7 +107,8 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
             for name, rows in files.items():
                 with archive.open(name, "w") as entry:
                     async for row in rows:
-                        entry.write((json.dumps(row, ensure_ascii=False) + "\n").encode())
+                        shown = row if is_courier else _without_sequences(row)
+                        entry.write((json.dumps(shown, ensure_ascii=False) + "\n").encode())
             # One file at a time, because each can have megabytes.
             for job_id, sha256 in await proof_files.of_client(pool, market_id, person_id):
                 if content := await proof_files.load(pool, market_id, job_id, sha256):
@@ -119,6 +119,12 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
 def _plain(message: Message) -> Row:
     plain: Row = MessageToDict(with_sentences(message), preserving_proto_field_name=True)
     return plain
+
+
+def _without_sequences(row: Row) -> Row:
+    """Return a row without the sequences of events, whose gaps would show a client whether a job was offered."""
+    kept = ((name, value) for name, value in row.items() if name != "sequence")
+    return {name: _without_sequences(value) if isinstance(value, dict) else value for name, value in kept}
 
 
 async def _once(row: Row) -> AsyncIterator[Row]:
@@ -141,7 +147,8 @@ def _profile(market: Market, person_id: str, now_us: int, measured_us: int) -> R
     account, book = queries.account(market, person_id), queries.rating_book(market, person_id)
     row: Row = {
         "person_id": person_id,
-        "measures_time": timestamp(measured_us).ToJsonString(),
+        # Only couriers have measures, whose time can be that of the last event, such as an offer.
+        "measures_time": timestamp(measured_us if person_id in queries.couriers(market) else now_us).ToJsonString(),
         "standing": policy_pb.StandingLevel.Name(level_of(account.level)),
         "score": book.score(person_id, now_us / SECOND, queries.score_rules(market)),
         "ratings": book.rated[person_id].ratings if person_id in book.rated else 0,
@@ -164,8 +171,10 @@ async def _jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIter
         if job.client_id == person_id:
             redact_job_for_client(job)
             redact_change_for_client(job.change)
+        elif job.vendor_id == person_id != job.courier_id:
+            job = job_for_vendor(job)
         else:
-            job = job_for_courier(job) if job.courier_id == person_id else job_for_vendor(job)
+            redact_job_for_courier(job, person_id, is_held=False)  # an archive outlasts the job
         yield _plain(job)
 
 
