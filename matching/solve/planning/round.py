@@ -36,7 +36,9 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
     planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
     shops, budget, door = parcels_by_shop(problem), nearest.search.round_budget, np.zeros(unmatched.size, np.int64)
     if len(candidates):
-        costs = RouteCosts(problem, budget.part(SEARCH_SHARE / (2 if shops else 1)))
+        # Tours need a part of the budget, and so do offers for all routes at once.
+        is_halved = shops or not problem.commitment.wait_while_safe
+        costs = RouteCosts(problem, budget.part(SEARCH_SHARE / (2 if is_halved else 1)))
         is_searched = ~np.isin(candidates.job, np.concatenate([[], *shops]))
         search = RouteSearch(costs, candidates.job[is_searched], candidates.courier[is_searched], unmatched)
         plan = search.run(planned if problem.planned is None else problem.planned)
@@ -101,9 +103,7 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
     if sharing.one_pickup:
         # The pickups before the first drop-off are one visit.
         must = must[0] & np.logical_and.accumulate(is_pickup)
-    in_progress = -np.minimum(nodes.load[costs.accepted[:, courier], -1], 0).sum(axis=0)
-    room = np.minimum(sharing.jobs_per_offer, sharing.jobs_per_courier - in_progress)
-    first_ones: Bools = must & (must.cumsum(axis=0) <= room)
+    first_ones: Bools = must & (must.cumsum(axis=0) <= costs.offer_room[courier])
     return first_ones
 
 

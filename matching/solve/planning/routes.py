@@ -147,7 +147,8 @@ class RouteCosts:
     """Evaluates routes of the couriers of a problem, and counts this work in ``budget``.
 
     ``accepted`` (W, couriers): the route of each courier without new jobs. ``frozen`` (couriers,): how many of its
-    first nodes stay first. Accepted stops always keep their order.
+    first nodes stay first. Accepted stops always keep their order. ``offer_room`` (couriers,): the most new jobs in
+    the next offer.
     """
 
     def __init__(self, problem: Problem, budget: DeterministicTime) -> None:
@@ -164,6 +165,8 @@ class RouteCosts:
         self.accepted: Ints = np.where(place < plans.lengths, self.first_accepted + plans.first_stop[:-1] + place, END)
         may_insert = sharing.insertion is not Insertion.APPEND
         self.frozen: Ints = np.minimum(plans.lengths, sharing.frozen_stops) if may_insert else plans.lengths
+        in_progress = -np.minimum(nodes.load[self.accepted, -1], 0).sum(axis=0)
+        self.offer_room: Ints = np.clip(sharing.jobs_per_courier - in_progress, 0, sharing.jobs_per_offer)
         self._table = self._leg_table()
         self._loads = self._binding_loads()
         self._time_price = time_price(problem)
@@ -226,9 +229,9 @@ class RouteCosts:
         may_bind = (most_jobs * self.nodes.load.max(axis=0) > room.min(axis=0)) | plans.is_parcel.any()
         may_bind[-1] = True
         loads = [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
-        if (queued := np.flatnonzero(self.problem.jobs.queue_zone != MISSING)).size:
-            # A turn in a zone's queue is good for one job: a load that is never unloaded.
-            loads.insert(0, (np.bincount(2 * queued, minlength=len(self.nodes.load)), np.ones(len(couriers), np.int64)))
+        if not self.problem.commitment.wait_while_safe:
+            # All of a route is offered at once, so it must fit into one offer: a load that is never unloaded.
+            loads.insert(0, (self.is_new_pickup.astype(np.int64), self.offer_room))
         return loads
 
     # --- Times and costs

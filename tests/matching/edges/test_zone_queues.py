@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from scipy.sparse import csr_array
 from scipy.sparse.csgraph import maximum_bipartite_matching
 
-from matching.problem import MISSING
+from matching.problem import MISSING, Solver
 from matching.solve.candidates import eligible_pairs
 from tests.matching.candidates import couriers_of, removed_couriers
 from tests.support.rounds.crowded import SHARED, generated_round
@@ -26,6 +26,7 @@ def test_the_first_in_the_queue_who_can_serve_its_jobs_are_candidates(seed, shar
     standing = rng.random(len(problem.couriers)) < 0.6
     problem = replace(
         problem,
+        solver=Solver.MIN_COST_FLOW,
         jobs=replace(problem.jobs, queue_zone=rng.integers(0, zones, len(problem.jobs))),
         couriers=replace(
             problem.couriers,

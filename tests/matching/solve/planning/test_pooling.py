@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from load_tests.benchmarks.generated_rounds import deliveries
 from matching.deterministic_time import DeterministicTime
 from matching.edges.routes import INFEASIBLE, RoutedEdges
-from matching.problem import Insertion, Problem, Sharing, Solver
+from matching.problem import MISSING, Insertion, Problem, Sharing, Solver
 from matching.solve.planning.routes import END, RouteCosts
 from matching.solve.round import fall_back, solve
 from tests.matching.problems import SHARED, random_problem, under_way
@@ -42,11 +42,9 @@ def test_the_search_finds_a_route_exactly_if_the_filters_allow_one(seed, keep) -
 
 
 @given(SEEDS, st.booleans())
-def test_a_planned_job_waits_only_if_the_offer_of_its_courier_is_full(seed, keep) -> None:
+def test_every_route_becomes_one_offer_with_all_of_its_jobs(seed, keep) -> None:
     found = solve(with_ride_limits(seed, 12, 5, keep_promises=keep))
-    assert all(
-        (found.courier == courier).sum() == SHARED.jobs_per_offer for courier in found.planned[found.planned >= 0]
-    )
+    assert (found.planned == MISSING).all()
     chosen = np.unique(found.edge[found.matched])
     members = [job for edge in chosen for job in found.candidates.members(edge)]
     assert sorted(members) == np.flatnonzero(found.matched).tolist()
