@@ -72,6 +72,7 @@ def rider_aboard(people: int, courier: int | None, riders: int = 1, to: float = 
         previous_stop=np.array([MISSING]),
         ride_limit_s=forever,
         is_pickup=np.zeros(1, bool),
+        is_parcel=np.zeros(1, bool),
         service_s=np.full(1, np.nan),
         load=np.array([[-riders, 0, 0]]),
         aboard=aboard,
