@@ -70,7 +70,7 @@ def choose_best(candidates: Candidates, unmatched: Ints, couriers: int) -> Choic
     row, column = np.append(job, unmatched.size + candidates.courier), np.append(edge, np.arange(len(candidates)))
     once = scipy.optimize.LinearConstraint(scipy.sparse.csc_matrix((np.ones(row.size), (row, column))), ub=1)
     added = candidates.cost - np.bincount(edge, unmatched[job])
-    result = scipy.optimize.milp(added, integrality=1, constraints=once, options={"mip_rel_gap": 0})
+    result = scipy.optimize.milp(added, integrality=[1], constraints=once, options={"mip_rel_gap": 0})
     if result.x is None:
         raise SolverFailed(result.message)
     is_chosen, (edge_of, planned) = result.x[edge].round() == 1, np.full((2, unmatched.size), MISSING)
