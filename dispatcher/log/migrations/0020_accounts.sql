@@ -1,4 +1,4 @@
--- Cash has accounts of its own. Convert every log at its next start.
+-- Cash has accounts of its own, and policies that bundle use the route search. Convert every log at its next start.
 UPDATE market SET needs_conversion = true;
 
 ALTER TABLE account_entry

@@ -195,7 +195,7 @@ def test_a_plan_check_lists_each_violated_constraint_with_its_amount() -> None:
     assert ("missing_stop", "ann's") in {(v.constraint, v.job_id) for v in left_out.broken}
 
 
-def test_a_courier_with_a_very_long_plan_gets_no_more_offers() -> None:
+def test_a_courier_with_a_very_long_plan_still_gets_offers() -> None:
     bench = Bench(policy.load("delivery"))
     bench.online()
     stops = [job_pb2.Stop(place=place_at(north(50)))] * 8
@@ -205,4 +205,4 @@ def test_a_courier_with_a_very_long_plan_gets_no_more_offers() -> None:
         bench.round()
         for offer_id in list(queries.offers(bench.market)):
             bench.answer(offer_id)
-    assert len(queries.courier(bench.market, "bo").job_ids) == 4
+    assert len(queries.courier(bench.market, "bo").job_ids) == 5
