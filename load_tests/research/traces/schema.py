@@ -14,7 +14,10 @@ from typing import Any
 
 import pyarrow as pa
 
+from gig.v1 import types_pb2 as types_pb
+
 TIME = pa.timestamp("us", tz="UTC")
+GOODS = {"meal": types_pb.GOODS_MEAL, "express": types_pb.GOODS_EXPRESS, "parcel": types_pb.GOODS_PARCEL}
 
 REQUESTS = pa.schema(
     [
@@ -33,6 +36,8 @@ REQUESTS = pa.schema(
         pa.field("dropoff_longitude", pa.float64(), nullable=False),
         # 0 if unknown: one passenger for a ride, one parcel for a delivery.
         pa.field("persons", pa.int32(), nullable=False),
+        # What a delivery carries: one of GOODS.
+        pa.field("goods", pa.string()),
         pa.field("recorded_courier_id", pa.string()),
         # completed, cancelled, expired, failed.
         pa.field("recorded_state", pa.string()),

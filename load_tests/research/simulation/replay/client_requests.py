@@ -10,9 +10,10 @@ from functools import partial
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.money import minor_units_in
-from dispatcher.core.times import DAY_US, SECOND, span, timestamp
+from dispatcher.core.times import DAY_US, SECOND, micros, span, timestamp
 from dispatcher.market import queries
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import PARCEL, ready_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
@@ -32,6 +33,11 @@ from load_tests.research.traces.request_stops import load_at_pickup, load_kind
 WAITING = (lifecycle.QUEUED, lifecycle.OFFERED, lifecycle.SCHEDULED)
 # The wait that a client assumes if the market expects no courier in the area. It is a guess.
 UNKNOWN_WAIT_S = 1200.0
+
+
+def _expected_us(job: job_pb.Job) -> int:
+    """Return from when a client counts the wait for a courier: the job's ready time, or the promise of a parcel."""
+    return micros(job.promise_time) if job.goods == PARCEL else ready_us(job)
 
 
 class ClientRequests:
@@ -135,7 +141,7 @@ class ClientRequests:
             return
         self._simulation.apply(events)
         if (patience_us := self._patience_us(row, job)) is not None:
-            at = max(now, requests.ready_us[row]) + patience_us
+            at = max(now, _expected_us(job)) + patience_us
             self._simulation.schedule(at, Priority.CANCEL, partial(self._give_up, job_id, client_id))
 
     def _orders(self, row: int, job: job_pb.Job, outlook: Outlook, now: int) -> bool:
@@ -144,7 +150,7 @@ class ClientRequests:
         wait_s = simulation.market.availability(
             job.stops[0].place.position, kind, simulation.moved_couriers(now), now
         ).wait_s
-        ready_in_s = max(self._requests.ready_us[row] - now, 0) / SECOND
+        ready_in_s = max(_expected_us(job) - now, 0) / SECOND
         choice = Order(
             row,
             kind == types_pb.JOB_KIND_DELIVERY,
@@ -187,6 +193,8 @@ class ClientRequests:
             spec.stops.extend(stops)
             kind = load_kind(spec.kind)
             setattr(spec.load, kind, max(getattr(spec.load, kind), load_at_pickup(stops, kind), 1))
+        if spec.kind == types_pb.JOB_KIND_DELIVERY:
+            spec.goods = requests.goods[row] or self._usual_goods(row)
         is_withheld = self._scenario.behaviour.clients.ready.withheld and spec.kind == types_pb.JOB_KIND_DELIVERY
         if requests.ready_us[row] and not is_withheld:
             spec.pickup_after.CopyFrom(timestamp(requests.ready_us[row]))
@@ -195,6 +203,12 @@ class ClientRequests:
             earliest_us = max(requests.at_us[row], requests.ready_us[row]) + SECOND
             spec.dropoff_before.CopyFrom(timestamp(max(requests.promise_us[row], earliest_us)))
         return spec
+
+    def _usual_goods(self, row: int) -> types_pb.Goods:
+        """Return what a delivery carries if the trace does not say. Without a ready time, it is ready when ordered."""
+        if self._scenario.policy.jobs.goods == PARCEL:
+            return PARCEL
+        return types_pb.GOODS_MEAL if self._requests.ready_us[row] else types_pb.GOODS_EXPRESS
 
     def _give_up(self, job_id: str, client_id: str, now: int) -> None:
         job = queries.jobs(self._simulation.market).get(job_id)

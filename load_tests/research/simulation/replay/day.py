@@ -30,6 +30,7 @@ from load_tests.research.traces.columns import MISSING_US, places_of, utc_us
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.request_stops import job_stops
+from load_tests.research.traces.schema import GOODS
 
 # The longest time range of a replay. It needs a limit because a market has work in every minute, even without requests.
 LONGEST_DAYS = 366
@@ -54,6 +55,7 @@ class Requests:
     promise_us: list[int]
     places: list[tuple[float, float, float, float]]
     persons: list[int]
+    goods: list[types_pb.Goods]
     trip_us: list[int]
     boarding_us: list[int]
     tip_minor: list[int]
@@ -168,6 +170,7 @@ def _requests(trace: Trace) -> Requests:
         promise_us=table["dropoff_before"].cast(pa.int64()).fill_null(0).to_pylist(),
         places=[(a, b, c, d) for a, b, c, d in places_of(table).tolist()],
         persons=table["persons"].to_pylist(),
+        goods=[GOODS.get(name, types_pb.GOODS_UNSPECIFIED) for name in table["goods"].to_pylist()],
         trip_us=[0 if request_id in stops else trip for request_id, trip in zip(ids, trips, strict=True)],
         boarding_us=boarding.tolist(),
         tip_minor=table["recorded_tip_minor"].fill_null(0).to_pylist(),

@@ -28,11 +28,12 @@ from load_tests.research.traces.actions import (
     Role,
     actions_table,
 )
-from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS, table_of, table_of_rows
+from load_tests.research.traces.schema import GOODS, OFFERS, REQUESTS, SHIFTS, table_of, table_of_rows
 
 # --- Jobs
 
 KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
+GOODS_NAMES = {goods: name for name, goods in GOODS.items()}
 
 
 def jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
@@ -43,6 +44,7 @@ def jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
         "client_id": [job.client_id for job in jobs],
         "request_time": [micros(job.place_time) for job in jobs],
         "pickup_after": _times(pickups, "after"),
+        "goods": [GOODS_NAMES.get(job.goods) for job in jobs],
         "recorded_courier_id": [job.courier_id or None for job in jobs],
         "recorded_state": [job.end_reason or None for job in jobs],
         "recorded_distance_m": [float(job.trip_distance_metres) for job in jobs],

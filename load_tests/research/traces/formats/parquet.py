@@ -17,7 +17,7 @@ import pyarrow.parquet as pq
 from load_tests.research.traces.checks import DuplicateIds
 from load_tests.research.traces.columns import BATCH_ROWS, MAX_PERSONS, UNREADABLE, places_of, valid_rows
 from load_tests.research.traces.errors import TraceError
-from load_tests.research.traces.schema import ACTIONS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally, table_of
+from load_tests.research.traces.schema import ACTIONS, GOODS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally, table_of
 from load_tests.research.traces.source import Format, Judge, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
@@ -30,7 +30,7 @@ ACTION_FILE = "actions.parquet"
 # The largest coordinate: metres on a plane, or degrees.
 FARTHEST = 1e9
 # Columns that a file may lack.
-OPTIONAL = ("dropoff_before", "speed_mps", "capacity")
+OPTIONAL = ("dropoff_before", "goods", "speed_mps", "capacity")
 
 
 class ParquetFormat(Format):
@@ -103,6 +103,8 @@ def _invalid_rows(table: pa.Table) -> Iterator[tuple[str, Any]]:
     yield f"persons is not a whole number from 0 to {MAX_PERSONS}", (persons < 0) | (persons > MAX_PERSONS)
     kinds = pc.is_in(table["kind"], value_set=pa.array(("ride", "delivery")))
     yield "kind is neither ride nor delivery", ~kinds.to_numpy(zero_copy_only=False)
+    goods = pc.is_in(table["goods"], value_set=pa.array([*GOODS, None]))
+    yield "goods is not meal, express or parcel", ~goods.to_numpy(zero_copy_only=False)
 
 
 def _optional_table(path: Path, schema: pa.Schema) -> pa.Table:

@@ -36,7 +36,7 @@ from load_tests.research.traces.csv_layout import AMOUNTS, Layout, layout_path, 
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.request_stops import LOADS
-from load_tests.research.traces.schema import REQUESTS, SHIFTS, STOPS, TIME, Tally, table_of
+from load_tests.research.traces.schema import GOODS, REQUESTS, SHIFTS, STOPS, TIME, Tally, table_of
 from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback, ignore_progress
 
@@ -118,14 +118,14 @@ class PlainCsvFormat(Format):
     mapping = f"""\
 Required columns: {", ".join(NEEDED)}. Times are ISO 8601 with an offset, Z or UTC. Positions are WGS 84 degrees. The
 separator may be a comma, semicolon, tab or vertical bar. Optional columns: request_id (duplicates are dropped), kind
-(ride or delivery; default ride), client_id, persons (0 to {MAX_PERSONS}), pickup_after (the ready time),
-dropoff_before (the promise), and every recorded_ column of the schema, with amounts in minor units. For shifts, add a
-file NAME.shifts.csv with the columns {", ".join(SHIFT_COLUMNS)} and optionally vehicle (default car), speed_mps and
-capacity (parcels or passengers at once). If that file has no rows, no courier works. For stops
-between pickup and drop-off, add a file NAME.stops.csv with the columns {", ".join(STOP_COLUMNS)}, in the order of the
-stops, and optionally after, before, service_s, loaded and unloaded (persons of a ride, parcels of a delivery). For
-other names of columns, local times or another currency, add a file NAME.layout.toml with time_zone, time_format,
-currency, kind, and the tables columns and shift_columns."""
+(ride or delivery; default ride), client_id, persons (0 to {MAX_PERSONS}), pickup_after (the ready time), dropoff_before
+(the promise), goods (meal, express or parcel), and every recorded_ column of the schema, with amounts in minor units.
+For shifts, add a file NAME.shifts.csv with the columns {", ".join(SHIFT_COLUMNS)} and optionally vehicle (default car),
+speed_mps and capacity (parcels or passengers at once). If that file has no rows, no courier works. For stops between
+pickup and drop-off, add a file NAME.stops.csv with the columns {", ".join(STOP_COLUMNS)}, in the order of the stops,
+and optionally after, before, service_s, loaded and unloaded (persons of a ride, parcels of a delivery). For other names
+of columns, local times or another currency, add a file NAME.layout.toml with time_zone, time_format, currency, kind,
+and the tables columns and shift_columns."""
 
     def names_in(self, path: Path) -> set[str]:
         """Return the column names in lower case; empty for files that are not tables."""
@@ -213,6 +213,9 @@ def _convert(column: pa.ChunkedArray, wanted: pa.Field, layout: Layout, tally: T
     given = column.length() - column.null_count
     if wanted.type == TIME:
         converted = time_column(layout.times(column))
+    elif wanted.name == "goods":
+        names = pc.utf8_lower(pc.utf8_trim_whitespace(column))
+        converted = pc.if_else(pc.is_in(names, value_set=pa.array(list(GOODS))), names, None)
     elif pa.types.is_string(wanted.type):
         return column
     elif pa.types.is_floating(wanted.type):
