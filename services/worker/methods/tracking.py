@@ -12,10 +12,11 @@ from dispatcher.core.times import DAY_US, known_end_us, micros, set_time, timest
 from dispatcher.explain.privacy import to_the_minute
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import LAST, RETURN, dropoff_of, open_stops
+from dispatcher.market.job_model.stops import LAST, PARCEL, RETURN, dropoff_of, open_stops, ready_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import tracking_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
 from services.worker.host.served_market import ServedMarket
 from services.worker.streams.watches import CourierViews
 
@@ -86,6 +87,10 @@ class Tracker:
         if shown.HasField("end_time"):
             return shown
         shown.dropoff_code = queries.stop_code(market, job, stop)
+        if job.kind == types_pb.JOB_KIND_DELIVERY and job.state != lifecycle.PICKED_UP and ready_us(job) > now_us:
+            shown.expected_ready_time.CopyFrom(to_the_minute(timestamp(ready_us(job))))
+        if job.goods == PARCEL and micros(job.promise_time) > now_us:
+            shown.promise_time.CopyFrom(job.promise_time)
         held = self._courier_views.of([job.job_id]).get(job.job_id)
         if held is not None:
             shown.courier.CopyFrom(queries.courier_for_recipient(job, held.courier))

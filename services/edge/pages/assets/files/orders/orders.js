@@ -67,7 +67,7 @@ function timeOf(job) {
   const expected = job.courier?.expectedDropoffTime ?? job.arrival?.medianTime;
   if (job.endTime) return shortTime(job.endTime);
   if (job.state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(job.stops[0].after) });
-  if (expected && (job.courier || Date.parse(expected) > market.time * 1000))
+  if (expected && (job.courier || (job.goods !== "GOODS_PARCEL" && Date.parse(expected) > market.time * 1000)))
     return gettext("arrives about {time}", { time: shortTime(expected) });
   return job.promiseTime ? gettext("by {time}", { time: shortTime(job.promiseTime) }) : "";
 }
@@ -175,6 +175,7 @@ function stopItem(stop) {
 function factsOf(job) {
   const { collectMinorUnits, code } = dropoffOf(job);
   const { contactName, phone, instructions } = contactOf(job);
+  const isEstimated = !job.readyTime && BEFORE_PICKUP.includes(job.state);
   return factList([
     [gettext("Reference"), job.reference],
     [gettext("Contact"), contactName],
@@ -183,6 +184,7 @@ function factsOf(job) {
     [gettext("Price"), priceOf(job)],
     [gettext("Promised by"), shortTime(job.promiseTime)],
     [gettext("Ready at"), shortTime(job.readyTime)],
+    [gettext("Expected to be ready at about"), isEstimated && shortTime(job.estimatedReadyTime)],
     [gettext("Cash to collect"), collectMinorUnits && money(collectMinorUnits, market.currency)],
     [gettext("Code for the pickup"), job.stops[0].code],
     [gettext("Code for the recipient"), code],

@@ -60,6 +60,17 @@ async function track(rating = {}) {
   return readResponse(response);
 }
 
+const readiness = ({ expectedReadyTime }) =>
+  expectedReadyTime &&
+  gettext("Your order is expected to be ready at about {time}", { time: shortTime(expectedReadyTime) });
+
+/** Return what a job without a courier waits for, if that is its tour or its goods. */
+function waitingHeadline(job) {
+  if (REACHED[stateOf(job)] !== 1) return undefined;
+  if (job.promiseTime) return gettext("Your parcel arrives by {time}", { time: shortTime(job.promiseTime) });
+  return readiness(job);
+}
+
 function showTimes(job) {
   const leftS = epoch(job.expectedTime) - market.time;
   const [early, late] = [job.earlyTime, job.lateTime].map(shortTime);
@@ -129,7 +140,7 @@ function show(job) {
   useTimeZone(job.timeZone || "UTC");
   market.time = epoch(job.time);
   $("sender").replaceChildren(job.clientName || gettext("Your order"), " ", el("span", {}, `#${job.number}`));
-  write("headline", words[state]);
+  write("headline", waitingHeadline(job) ?? words[state]);
   showTimes(job);
   $("progress").hidden = !reached;
   $("progress").replaceChildren(
@@ -141,6 +152,7 @@ function show(job) {
   $("code").lastElementChild.textContent = job.dropoffCode?.replace(/^.../, "$& ") ?? "";
   $("rating").hidden = !job.canRate;
   const facts = [];
+  if (job.courier && job.expectedReadyTime) facts.push(fact("clock", readiness(job)));
   if (job.courier) facts.push(courierFact(job.courier));
   if (job.dropoff?.label) facts.push(fact("pin", job.dropoff.label, gettext("Destination")));
   if (!reached) facts.push(fact("alert", gettext("Please contact the sender of this link.")));
