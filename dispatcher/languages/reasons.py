@@ -59,6 +59,7 @@ SENTENCES = complete(
             "trip guarantee: ({per_mile}/mile × {miles} miles + {per_minute}/min × {duration}) / {share} utilisation"
         ),
         # Parts and limits of lines.
+        pb.REASON_CODE_LATE_WORK: N_("{amount} for work reported late, less {paid} paid before"),
         pb.REASON_CODE_SHARE_OF_LINE: N_("{share} of {amount} ({rule})"),
         pb.REASON_CODE_PART_OF_LINE: N_("{part} of {whole} × {amount} ({rule})"),
         pb.REASON_CODE_PART_OF_STOPS: N_("{part} of {whole} stops × {amount} ({rule})"),
@@ -66,6 +67,7 @@ SENTENCES = complete(
         pb.REASON_CODE_AT_LEAST: N_("{rule}, at least {amount}"),
         pb.REASON_CODE_AT_MOST: N_("{rule}, at most {amount}"),
         pb.REASON_CODE_DOWN_TO_MINIMUM: N_("{rule}, down to the minimum of {amount}"),
+        pb.REASON_CODE_LEAST_AFTER_PICKUP: N_("at least {amount} after the pickup"),
         # Who is at fault, and who decided.
         pb.REASON_CODE_NOT_ACCEPTED_YET: N_("no courier had accepted the job yet"),
         pb.REASON_CODE_WITHIN_GRACE: N_("the client cancelled within {duration} of the acceptance"),
