@@ -40,6 +40,12 @@ def _expected_us(job: job_pb.Job) -> int:
     return micros(job.promise_time) if job.goods == PARCEL else ready_us(job)
 
 
+def _announced_pickup_us(job: job_pb.Job) -> int:
+    """Return when a delivery must leave for the arrival that its client was given, or 0 without such an estimate."""
+    is_announced = job.kind == types_pb.JOB_KIND_DELIVERY and job.HasField("arrival")
+    return micros(job.arrival.median_time) - span(job.trip_duration) if is_announced else 0
+
+
 class ClientRequests:
     """Places requests and rates completed jobs. ``refused``: the number of refused commands, by reason.
 
@@ -141,7 +147,7 @@ class ClientRequests:
             return
         self._simulation.apply(events)
         if (patience_us := self._patience_us(row, job)) is not None:
-            at = max(now, _expected_us(job)) + patience_us
+            at = max(now, _expected_us(job), _announced_pickup_us(job)) + patience_us
             self._simulation.schedule(at, Priority.CANCEL, partial(self._give_up, job_id, client_id))
 
     def _orders(self, row: int, job: job_pb.Job, outlook: Outlook, now: int) -> bool:
