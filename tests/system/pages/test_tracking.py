@@ -7,6 +7,7 @@ from playwright.async_api import Browser, expect
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1.job_service_pb2 import ReportReadyRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.rating_service_pb2 import ListRatingsRequest
 from services.client import AsyncOperatorClient
@@ -44,6 +45,11 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         assert "tiles" in await (await streets.value).json()
         await expect(page.get_by_role("heading", level=1)).to_have_text("The Bakery #1")
         await expect(page.locator("#headline")).to_have_text("Finding a courier")
+        await operator.call(
+            ReportReadyRequest(job_id=job.job_id, ready_time={"seconds": job.place_time.seconds + 1800})
+        )
+        await expect(page.locator("#headline")).to_contain_text("Your order is expected to be ready at about")
+        await operator.call(ReportReadyRequest(job_id=job.job_id))
 
         bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
         await bo.online(AT)

@@ -169,3 +169,15 @@ async def test_a_link_shows_nothing_of_a_second_attempt_at_another_door(delivery
     shown = await delivery.track()
     assert (shown.state, shown.dropoff, shown.dropoff_code) == (job_pb2.JOB_STATE_COMPLETED, own, "")
     assert not shown.HasField("courier")
+
+
+async def test_a_meal_shows_its_ready_time_until_the_pickup_and_a_parcel_its_promise(delivery) -> None:
+    await delivery.place()
+    await delivery.place("parcel", goods=types_pb2.GOODS_PARCEL)
+    meal, parcel = await delivery.track(), await delivery.track("parcel")
+    jobs = queries.jobs(delivery.host.market)
+    assert abs(micros(meal.expected_ready_time) - micros(jobs["job"].estimated_ready_time)) <= 30 * SECOND
+    assert parcel.promise_time == jobs["parcel"].promise_time
+    assert not parcel.HasField("expected_ready_time")
+    await delivery.pick_up()
+    assert not (await delivery.track()).HasField("expected_ready_time")
