@@ -24,9 +24,8 @@ Group = tuple[int, ...]
 RECENT_OF_ALL, RECENT_OF_GROUP = 200, 30
 # Beyond this many groups, the one that was observed longest ago is dropped.
 MOST_GROUPS = 20_000
-# If the median lies below all exact observations, take the least observation. If less than FEW_EXACT of them are exact,
-# observers come too late to see the duration: take BELOW_BOUND of it, so that they come earlier.
-FEW_EXACT, BELOW_BOUND = 0.2, 0.8
+# A group without observations has a spread as large as its estimate. This prior is worth so many observations.
+SPREAD_WEIGHT = 0.25
 
 
 def survival(exact: Floats, at_least: Floats) -> tuple[Floats, Floats]:
@@ -65,8 +64,8 @@ class Recent:
             return median(self.seconds)
         seconds, is_bound = np.array(self.seconds), np.array(self.bounds)
         negatives, share_below = survival(-seconds[~is_bound], -seconds[is_bound])
-        share = BELOW_BOUND if negatives.size < FEW_EXACT * seconds.size else 1
-        descending: list[int] = [*(-negatives).tolist(), round(share * min(self.seconds))]
+        # If the median lies below all exact observations, take the least observation.
+        descending: list[int] = [*(-negatives).tolist(), min(self.seconds)]
         # The two differ if exactly half lies below a value.
         return sum(descending[np.count_nonzero(share_below > half)] for half in (0.5 - 1e-9, 0.5 + 1e-9)) / 2
 
@@ -114,3 +113,13 @@ class NestedMedians:
             count = len(recent.seconds)
             estimate_s += count / (count + self.weights[depth]) * (median_s - estimate_s)
         return estimate_s
+
+    def spread_s(self, group: Group, estimate_s: float) -> float:
+        """Return the mean distance of a group's observations from an estimate.
+
+        A bound above the estimate says nothing, so the spread stays wide while observers always come late.
+        """
+        recent = self.groups.get(group) or Recent()
+        observed = zip(recent.seconds, recent.bounds, strict=True)
+        errors_s = [abs(seconds - estimate_s) for seconds, is_bound in observed if not is_bound or seconds < estimate_s]
+        return (SPREAD_WEIGHT * estimate_s + sum(errors_s)) / (SPREAD_WEIGHT + len(errors_s))

@@ -24,7 +24,7 @@ class Plans:
     - ``previous_stop`` (S,): the stop of the same job that comes before this one, or MISSING.
     - ``ride_limit_s`` (S,): the longest allowed time until the drop-off: from the pickup, or from now if aboard.
     - ``is_pickup`` (S,): whether the job begins here. ``service_s`` (S,): as in ``JobStops``.
-    - ``is_parcel`` (S,): as in ``OpenJobs``.
+    - ``is_parcel``, and ``ready_spread_s`` of a pickup (S,): as in ``OpenJobs``.
     - ``load`` (S, 3): the persons, parcels and grams that the stop adds, negative at a drop-off.
     - ``aboard`` (couriers, 3): persons, parcels and grams that each vehicle carries now.
     - ``reorder`` (couriers,): whether the order of the stops may change.
@@ -41,6 +41,7 @@ class Plans:
     ride_limit_s: Floats
     is_pickup: Bools
     is_parcel: Bools
+    ready_spread_s: Floats
     service_s: Floats
     load: Ints
     aboard: Ints
@@ -62,6 +63,7 @@ class Plans:
             previous_stop=ints,
             ride_limit_s=floats,
             is_parcel=np.zeros(0, bool),
+            ready_spread_s=np.zeros(0),
             is_pickup=np.zeros(0, bool),
             service_s=floats,
             load=np.zeros((0, 3), np.int64),

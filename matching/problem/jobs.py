@@ -162,6 +162,7 @@ class OpenJobs:
     - ``latitude``, ``longitude`` of the pickup; ``to_latitude``, ``to_longitude`` of the drop-off.
     - ``age_s``: how long the job has waited for a courier. It can be negative for a job that must yield to others.
     - ``ready_in_s``: when the client wants the pickup; negative if that time has passed.
+    - ``ready_spread_s``: by how much the goods usually miss that time if it is an estimate, or else 0.
     - ``due_in_s``: the promised arrival, or infinity.
     - ``latest_pickup_s``: the last possible pickup, or infinity.
     - ``ride_limit_s``: the longest time between pickup and drop-off, or infinity.
@@ -180,6 +181,7 @@ class OpenJobs:
     to_longitude: Floats
     age_s: Floats
     ready_in_s: Floats
+    ready_spread_s: Floats
     needs: Capabilities
     due_in_s: Floats
     latest_pickup_s: Floats
@@ -199,6 +201,7 @@ class OpenJobs:
         others: dict[str, Any] = {
             "age_s": np.zeros(count),
             "ready_in_s": np.zeros(count),
+            "ready_spread_s": np.zeros(count),
             "needs": Capabilities.of(count, vehicles=ANY_VEHICLE),
             "due_in_s": np.full(count, np.inf),
             "latest_pickup_s": np.full(count, np.inf),

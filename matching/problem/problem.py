@@ -18,6 +18,9 @@ from matching.problem.jobs import OpenJobs, Rides
 # A round is large if it has this many jobs, or less than this much work for each job.
 LARGE_JOBS, LARGE_WORK_PER_JOB_S = 200, 0.02
 
+# While couriers are scarce, the spread of a ready time counts as at most this: a wait then delays other jobs.
+BUSY_SPREAD_S = 150.0
+
 
 # --- Settings from the policy
 
@@ -181,6 +184,16 @@ class Problem:
         """
         waited_s = np.maximum(-self.jobs.ready_in_s, 0)
         return np.minimum(self.max_reach_s + waited_s, max(self.widest_reach_s, self.max_reach_s))
+
+    def early_s(self) -> Floats:
+        """Return how long before its estimated ready time a courier should reach each pickup, shape (jobs,).
+
+        As in the newsvendor problem, the cheaper an early courier is, the lower the quantile. With an idle courier for
+        each urgent job, it is the whole spread. It is never more, because waiting is paid.
+        """
+        spread_s = self.jobs.ready_spread_s
+        idle_share = np.count_nonzero(self.couriers.idle) / max(np.count_nonzero(~self.jobs.is_parcel), 1)
+        return np.minimum(spread_s, np.maximum(idle_share * spread_s, BUSY_SPREAD_S))
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, without other jobs in between."""

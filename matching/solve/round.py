@@ -85,7 +85,9 @@ def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
     can_wait = couriers.free_later[courier].copy()
     if rule.wait_while_safe:
         members = candidates.jobs[edges]
-        ready = np.where(members == MISSING, -np.inf, problem.jobs.ready_in_s[members]).max(axis=1)
+        ready = np.where(members == MISSING, -np.inf, (problem.jobs.ready_in_s - problem.early_s())[members]).max(
+            axis=1
+        )
         pickup_s = couriers.starts_in_s[courier] + candidates.seconds[edges] + problem.travel.half_pickup_service_s
         can_wait |= pickup_s + rule.next_round_s <= ready
     held[chosen] = can_wait

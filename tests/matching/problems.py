@@ -114,6 +114,7 @@ def under_way(problem: Problem, seed: int, share: float = 0.5) -> Problem:
         previous_stop=pickup_stop,
         ride_limit_s=np.full(stops, np.inf),
         is_pickup=pickup,
+        ready_spread_s=np.zeros(len(pickup)),
         is_parcel=np.zeros(len(pickup), bool),
         service_s=np.full(stops, np.nan),
         load=np.where(pickup[:, None], one, -one),

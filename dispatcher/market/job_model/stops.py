@@ -179,7 +179,7 @@ def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
             removed.state = job_pb.STOP_STATE_REMOVED
             changed.stops.insert(min(index, len(changed.stops) - 1), removed)
     if route[FIRST].after != job.stops[FIRST].after:  # the client's new time replaces what was expected
-        for field in ("estimated_ready_time", "ready_time", "ready_report_time"):
+        for field in ("estimated_ready_time", "ready_spread", "ready_time", "ready_report_time"):
             changed.ClearField(field)
     return changed
 

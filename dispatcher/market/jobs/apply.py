@@ -213,6 +213,7 @@ def ready_reported(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     earlier_delay_us = reported_delay_us(state, job)
     job.ready_time.CopyFrom(body.ready_time)
+    job.ClearField("ready_spread")
     follow_ready_time(state, job, earlier_delay_us)
     job.ready_report_time.CopyFrom(event.time)
     state.read_stops(job)

@@ -102,6 +102,7 @@ def job_columns(queue: dict[str, QueuedJob], skills: SkillColumns, now_us: int) 
         barred=whole["barred_vehicles"],
         queue_zone=whole["queue_zone"],
         unmet_skills=skills.unmet,
+        ready_spread_s=np.array(columns["ready_spread_s"], np.float64),
         is_parcel=np.array(columns["is_parcel"], bool),
     )
     own = {index: stops for index, stops in enumerate(columns["stops"]) if stops}
@@ -260,6 +261,7 @@ def _plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int
         previous_stop=np.where(previous_index == MISSING, MISSING, previous_index + first[owner]),
         ride_limit_s=np.where(rows[:, plan.RIDE_LIMIT] >= NEVER, np.inf, ride_limit / SECOND),
         is_pickup=rows[:, plan.IS_PICKUP] == 1,
+        ready_spread_s=rows[:, plan.READY_SPREAD],
         is_parcel=rows[:, plan.IS_PARCEL] == 1,
         service_s=rows[:, plan.SERVICE],
         load=load,

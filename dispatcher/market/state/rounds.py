@@ -88,6 +88,7 @@ class QueuedJob(NamedTuple):
     skills: frozenset[str]
     stops: tuple[QueuedStop, ...] = ()
     is_parcel: bool = False
+    ready_spread_s: int = 0
 
 
 def job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zones: ZoneSet) -> QueuedJob:
@@ -142,6 +143,7 @@ def row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules)
         queue_zone=-1,
         skills=frozenset(job.skills) if job.skills else _NO_SKILLS,
         is_parcel=job.goods == PARCEL,
+        ready_spread_s=job.ready_spread.seconds,
         stops=() if is_plain else _stops(job, rules, visits),
     )
 

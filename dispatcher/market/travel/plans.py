@@ -21,10 +21,10 @@ from gig.v1 import job_pb2 as job_pb
 
 # Columns of the rows of a plan: position in degrees; times in microseconds; indices of the job's pickup and of its
 # previous stop in the plan, or -1; time of the pickup; 1 for a pickup; change of the load; seconds that
-# the stop takes, or NaN where the travel model decides; 1 for a parcel.
-WIDTH = 15
-LATITUDE, LONGITUDE, EARLIEST, LATEST, DUE, RIDE_LIMIT = range(6)
-PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE, IS_PARCEL = range(6, WIDTH)
+# the stop takes, or NaN where the travel model decides; 1 for a parcel; spread of the ready time in seconds.
+WIDTH = 16
+LATITUDE, LONGITUDE, EARLIEST, LATEST, DUE, RIDE_LIMIT, PICKUP_INDEX, PREVIOUS_INDEX = range(8)
+PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE, IS_PARCEL, READY_SPREAD = range(8, WIDTH)
 
 
 def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> bool:
@@ -137,6 +137,7 @@ def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
             *loads[job_id][visit.rank],
             visit.service_s,
             job.goods == PARCEL,
+            job.ready_spread.seconds if visit.rank == FIRST else 0,
         )
         previous_places[job_id] = place
     return rows

@@ -11,7 +11,7 @@ from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.job_model.promises import trip_of
 from dispatcher.market.job_model.schedule import Visit, ordered_until_us, visits_of
-from dispatcher.market.job_model.stops import FIRST, LAST, PARCEL, is_estimated, ready_us
+from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, is_estimated, ready_us
 from dispatcher.market.state.market import MarketState
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
@@ -74,15 +74,26 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     first, *_, last = visits_of(job, state.job_rules.usual_service_us)
     is_meal = job.kind == DELIVERY and job.goods in (types_pb.GOODS_UNSPECIFIED, types_pb.GOODS_MEAL)
     if rule.HasField("preparation") and is_meal and not job.stops[FIRST].HasField("after"):
-        seconds = _estimate_s(state, PREPARATION, first.point, now_us, span(rule.preparation) / SECOND)
-        latest_us = trip_of(job, state.job_rules, now_us).latest_start_us - MARGIN_US
-        set_time(job.estimated_ready_time, max(min(now_us + round(seconds) * SECOND, latest_us), now_us))
+        _fill_ready_time(state, job, first.point, now_us)
     if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times
         for visit in [last] if job.goods == PARCEL else [first, last]:  # a tour stays once at its shop
             job.stops[visit.rank].ClearField("usual_duration")
             seconds = _estimate_s(state, _BY_STOP[job.kind, visit.rank], visit.point, max(ready_us(job), now_us), 0)
             if visit.service_us is None and seconds >= STEP_S:
                 job.stops[visit.rank].usual_duration.seconds = round(seconds / STEP_S) * STEP_S
+
+
+def _fill_ready_time(state: MarketState, job: job_pb.Job, shop: Point, now_us: int) -> None:
+    """Record when a meal is expected, and the spread of its shop over all hours."""
+    seconds = _estimate_s(state, PREPARATION, shop, now_us, span(state.policy.jobs.estimates.preparation) / SECOND)
+    spread_s = state.learned_times[PREPARATION].spread_s(_group(state, PREPARATION, shop, now_us)[:1], seconds)
+    trip, in_us = trip_of(job, state.job_rules, now_us), round(seconds) * SECOND
+    has_limit = trip.visits[FIRST].before_us != NEVER or any(visit.is_hard for visit in trip.visits)
+    # A deadline makes no kitchen faster, but an estimate must not make a job impossible.
+    if has_limit or state.policy.matching.promise.keep:
+        in_us = max(min(in_us, trip.latest_start_us - MARGIN_US - now_us), 0)
+    set_time(job.estimated_ready_time, now_us + in_us)
+    job.ready_spread.seconds = min(round(spread_s), in_us // SECOND)
 
 
 def expected_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: bool) -> Visit:

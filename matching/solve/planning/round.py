@@ -89,7 +89,8 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
     """Return the new pickups of the routes (W, B) that cannot wait for the next round, as many as an offer may have."""
     problem, nodes = costs.problem, costs.nodes
     rule, sharing, is_pickup = problem.commitment, problem.sharing, costs.is_new_pickup[routes]
-    served_s, driving_s, _ = costs.times(routes, courier)
+    # A courier who finds goods ready early drives on, and must have the next pickup by then.
+    served_s, driving_s, _ = costs.times(routes, courier, if_early=True)
     sets_off_s = np.concatenate([problem.couriers.starts_in_s[None, courier], served_s[:-1]])
     sets_off_s += nodes.stay_s[costs.previous(routes, courier)]
     if rule.wait_while_safe:

@@ -20,12 +20,16 @@ from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.costs import overdue_cost, return_s, time_price
 from matching.problem import MISSING, TOLERANCE_S, Columnar, Insertion, Problem
 from matching.problem.jobs import stay_s
+from matching.problem.problem import BUSY_SPREAD_S
 from matching.schedule import MOST_PLACES, finite
 
 # Pads a route. As an index, it selects the last node, which costs nothing.
 END = -1
 # The times of a job that must yield to others count this much.
 YIELDING_SHARE = 0.2
+# Routes allow for goods that are later than estimated by this share of their spread, because a wait delays all later
+# stops.
+LATE_SHARE = 0.6
 # With at most this many legs between all nodes, a table of them is faster than asking the travel model for each route.
 MAX_TABLE = 400_000
 # The nodes of one pass fit into the processor's cache.
@@ -41,6 +45,7 @@ class Nodes(Columnar):
     - ``latitude``, ``longitude``: where the courier arrives. ``to_latitude``, ``to_longitude``: where they leave.
     - ``service_s``: from the arrival until the node is served. ``stay_s``: from then until the courier leaves.
     - ``earliest_s``, ``latest_s``, ``due_s``: as in ``Plans``.
+    - ``soonest_s``: as ``earliest_s``, if goods are ready before their estimate.
     - ``weight``: the cost of each second until the node is served.
     - ``load`` (n, 4): the persons, parcels, grams and jobs that the node adds.
     """
@@ -52,6 +57,7 @@ class Nodes(Columnar):
     service_s: Floats
     stay_s: Floats
     earliest_s: Floats
+    soonest_s: Floats
     latest_s: Floats
     due_s: Floats
     weight: Floats
@@ -78,7 +84,8 @@ def _job_nodes(problem: Problem) -> Nodes:
         to_longitude=jobs.longitude,
         service_s=np.full(count, travel.half_pickup_service_s),
         stay_s=rides.leaves_s[first],
-        earliest_s=stops.earliest_s[first],
+        earliest_s=stops.earliest_s[first] + LATE_SHARE * np.minimum(jobs.ready_spread_s, BUSY_SPREAD_S),
+        soonest_s=stops.earliest_s[first] - problem.early_s(),
         latest_s=stops.latest_s[first],
         due_s=np.where(yields, np.inf, stops.due_s[first]),
         # The ride, of which the detour is a part, is the time of the last stop less that of the pickup.
@@ -93,6 +100,7 @@ def _job_nodes(problem: Problem) -> Nodes:
         service_s=travel.half_dropoff_service_s + ride.ride_s - rides_s[0],
         stay_s=rides.stay_s,
         earliest_s=earliest_s[-1],
+        soonest_s=earliest_s[-1],
         latest_s=latest_s,
         due_s=np.where(yields, np.inf, due_s),
         weight=share * weights.detour,
@@ -104,6 +112,7 @@ def _job_nodes(problem: Problem) -> Nodes:
 def _accepted_nodes(problem: Problem) -> Nodes:
     """Return a node for each accepted stop."""
     plans, travel = problem.couriers.plans, problem.travel
+    spread_s = np.minimum(plans.ready_spread_s, BUSY_SPREAD_S)
     ends_job = np.ones(len(plans), bool)
     ends_job[plans.previous_stop[plans.previous_stop != MISSING]] = False
     return Nodes(
@@ -113,7 +122,8 @@ def _accepted_nodes(problem: Problem) -> Nodes:
         to_longitude=plans.longitude,
         service_s=np.where(plans.is_pickup, travel.half_pickup_service_s, travel.half_dropoff_service_s),
         stay_s=stay_s(plans.service_s, plans.is_pickup, travel),
-        earliest_s=plans.earliest_s,
+        earliest_s=plans.earliest_s + LATE_SHARE * spread_s,
+        soonest_s=plans.earliest_s - spread_s,
         latest_s=plans.latest_s,
         due_s=plans.due_s,
         weight=problem.weights.detour * ~plans.is_parcel,
@@ -125,7 +135,9 @@ def _free_nodes(latitude: Floats, longitude: Floats) -> Nodes:
     """Return nodes that take no time and cost nothing."""
     zeros, forever = np.zeros(latitude.size), np.full(latitude.size, np.inf)
     load = np.zeros((latitude.size, 4), np.int64)
-    return Nodes(latitude, longitude, latitude, longitude, zeros, zeros, -forever, forever, forever, zeros, load)
+    return Nodes(
+        latitude, longitude, latitude, longitude, zeros, zeros, -forever, -forever, forever, forever, zeros, load
+    )
 
 
 @cache
@@ -229,8 +241,11 @@ class RouteCosts:
         joins: Bools = is_same & (nodes.longitude[routes] == nodes.longitude[previous])
         return joins
 
-    def times(self, routes: Ints, courier: Ints) -> tuple[Floats, Floats, Floats]:
-        """Return when each node is served, the driving time to it, and the least time since the node before it."""
+    def times(self, routes: Ints, courier: Ints, *, if_early: bool = False) -> tuple[Floats, Floats, Floats]:
+        """Return when each node is served, the driving time to it, and the least time since the node before it.
+
+        ``if_early``: goods are ready before their estimates.
+        """
         nodes, couriers, previous = self.nodes, self.problem.couriers, self.previous(routes, courier)
         driving_s = step_s = self.legs_s(previous, routes, couriers.profile[courier]) * couriers.pace[courier]
         if self._has_service:
@@ -238,7 +253,7 @@ class RouteCosts:
         if self.problem.sharing.one_pickup:
             joins = self._joins_visit(routes, previous)
             step_s = np.where(joins, 0.0, step_s)
-        served_s, before_s = nodes.earliest_s[routes], couriers.starts_in_s[courier]
+        served_s, before_s = (nodes.soonest_s if if_early else nodes.earliest_s)[routes], couriers.starts_in_s[courier]
         for served, step in zip(served_s, step_s, strict=True):
             before_s = np.maximum(served, before_s + step, out=served)
         if self.problem.sharing.one_pickup:

@@ -32,24 +32,29 @@ def test_a_group_follows_its_own_observations_despite_outliers_and_a_new_one_fol
 @pytest.mark.sampled
 @pytest.mark.parametrize("late_s", [0, 120, 300, 3000])
 @pytest.mark.parametrize("prior_s", [300, 1500])
-def test_an_observer_who_comes_by_the_estimate_or_later_does_not_learn_ever_longer_times(
+def test_an_observer_who_comes_a_spread_early_or_later_does_not_learn_ever_longer_times(
     late_s: int, prior_s: int
 ) -> None:
     rng, learned, estimates = random.Random(1), NestedMedians((5,)), []
     for _ in range(400):
         estimates.append(learned.estimate_s((), prior_s))
-        ready_s, comes_s = rng.gauss(700, 150), estimates[-1] + rng.uniform(0, late_s)
+        ready_s, comes_s = (
+            rng.gauss(700, 150),
+            estimates[-1] - learned.spread_s((), estimates[-1]) + rng.uniform(0, late_s),
+        )
         learned.add((), Observation(round(max(ready_s, comes_s)), is_bound=comes_s >= ready_s), 0)
     assert 500 < median(estimates[-200:]) < 830
 
 
-def test_observers_who_come_by_the_estimate_learn_slow_places_and_the_market_and_forget_an_outlier() -> None:
+def test_observers_who_come_a_spread_early_learn_slow_places_and_the_market_and_forget_an_outlier() -> None:
     rng, learned = random.Random(1), NestedMedians((5, 0.2))
     usual_s = [480, 600, 720, 840, 960, 1200, 1500]
     learned.add((0,), Observation(1500), 0)
     for _ in range(25):
         for place, seconds in enumerate(usual_s):
-            ready_s, comes_s = rng.gauss(seconds, 60), learned.estimate_s((place,), 600) + rng.uniform(-30, 240)
+            estimate_s = learned.estimate_s((place,), 600)
+            aim_s = estimate_s - learned.spread_s((place,), estimate_s)
+            ready_s, comes_s = rng.gauss(seconds, 60), aim_s + rng.uniform(-30, 240)
             learned.add((place,), Observation(round(max(ready_s, comes_s)), is_bound=comes_s >= ready_s), 0, 600)
     assert [learned.estimate_s((place,), 600) for place in range(8)] == pytest.approx([*usual_s, 840], rel=0.15)
 
@@ -61,3 +66,11 @@ def test_the_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         learned.add((time_us,), Observation(60), time_us)
     assert len(learned.groups) == 10
     assert len(learned.groups[()].seconds) == medians.RECENT_OF_ALL
+
+
+@pytest.mark.parametrize(("is_bound", "spread_s"), [(True, 600), (False, 73)])
+def test_the_spread_narrows_only_if_observers_see_the_duration(is_bound: bool, spread_s: int) -> None:
+    learned = NestedMedians((5,))
+    for _ in range(10):
+        learned.add((), Observation(660, is_bound), 0)
+    assert round(learned.spread_s((), 600)) == spread_s

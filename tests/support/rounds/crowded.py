@@ -184,6 +184,7 @@ def _plans(rng: np.random.Generator, carries: Bools) -> Plans:
         previous_stop=pickup_stop,
         ride_limit_s=np.full(stops, np.inf),
         is_pickup=pickup,
+        ready_spread_s=np.zeros(len(pickup)),
         is_parcel=np.zeros(len(pickup), bool),
         service_s=np.full(stops, np.nan),
         load=load,

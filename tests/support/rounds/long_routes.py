@@ -185,6 +185,7 @@ def _plans(rng: np.random.Generator, plans: list[list[Row]], *, keep_promises: b
         previous_stop=places("previous"),
         ride_limit_s=_column(rows, "ride_limit_s"),
         is_pickup=_column(rows, "is_pickup") == 1,
+        ready_spread_s=np.zeros(len(_column(rows, "is_pickup"))),
         is_parcel=np.zeros(len(_column(rows, "is_pickup") == 1), bool),
         aboard=aboard,
         reorder=rng.random(len(plans)) < 0.5,

@@ -259,3 +259,54 @@ def test_a_trip_that_begins_before_the_estimated_ready_time_counts_for_travel_ti
     bench.serve(kind=DELIVERY)
     trips, _ = trips_of_log(bench.log)
     assert trips.duration_s.tolist() == [600]
+
+
+def idle_market(solver: str = "SOLVER_ROUTE_SEARCH") -> Bench:
+    """Return a market under "delivery" with an idle courier at the shop."""
+    chosen = policy.load("delivery")
+    chosen.matching.solver = solver
+    bench = Bench(chosen)
+    bench.online()
+    return bench
+
+
+@pytest.mark.parametrize("solver", ["SOLVER_ROUTE_SEARCH", "SOLVER_MIN_COST_FLOW"])
+def test_an_idle_courier_goes_to_an_unknown_shop_at_once_and_the_market_learns_that_it_is_fast(solver: str) -> None:
+    bench = idle_market(solver)
+    assert micros(assign(bench).estimated_ready_time) == START + 720 * SECOND
+    deliver(bench, "job", 30)
+    assert estimate_s(bench, HERE) < 180
+    check(bench)
+
+
+def test_no_courier_is_sent_at_once_to_a_kitchen_that_is_known_to_be_slow() -> None:
+    bench = idle_market()
+    assign(bench, "first")
+    deliver(bench, "first", 1500)
+    bench.place(kind=DELIVERY)
+    bench.round()
+    assert bench.state() == "QUEUED"
+
+
+def test_a_scarce_courier_is_not_sent_at_once_to_an_unknown_shop() -> None:
+    bench = idle_market()
+    for job_id in "abcd":
+        bench.place(job_id, kind=DELIVERY)
+    bench.round()
+    assert not queries.offers(bench.market)
+
+
+def test_no_courier_is_sent_early_for_a_reported_time() -> None:
+    bench = idle_market()
+    bench.place(kind=DELIVERY)
+    report(bench, 600)
+    bench.round()
+    assert bench.state() == "QUEUED"
+
+
+@pytest.mark.parametrize("keep", [False, True])
+def test_a_near_deadline_shortens_the_estimate_only_if_rounds_must_keep_it(keep: bool) -> None:
+    chosen = policy.load("delivery")
+    chosen.matching.promise.keep = keep
+    job = Bench(chosen).place(kind=DELIVERY, dropoff_before=timestamp(START + 900 * SECOND))
+    assert (micros(job.estimated_ready_time) < START + 720 * SECOND) == keep
