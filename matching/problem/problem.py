@@ -188,12 +188,12 @@ class Problem:
     def early_s(self) -> Floats:
         """Return how long before its estimated ready time a courier should reach each pickup, shape (jobs,).
 
-        As in the newsvendor problem, the cheaper an early courier is, the lower the quantile. With an idle courier for
-        each urgent job, it is the whole spread. It is never more, because waiting is paid.
+        As in the newsvendor problem, the cheaper an early courier is, the lower the quantile. The time grows with the
+        share of idle couriers whom no other urgent job needs. It is at most the spread, because waiting is paid.
         """
-        spread_s = self.jobs.ready_spread_s
-        idle_share = np.count_nonzero(self.couriers.idle) / max(np.count_nonzero(~self.jobs.is_parcel), 1)
-        return np.minimum(spread_s, np.maximum(idle_share * spread_s, BUSY_SPREAD_S))
+        spread_s, idle = self.jobs.ready_spread_s, np.count_nonzero(self.couriers.idle)
+        spare_share = (idle + 1 - np.count_nonzero(~self.jobs.is_parcel)) / max(idle, 1)
+        return np.minimum(spread_s, np.maximum(spare_share * spread_s, BUSY_SPREAD_S))
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, without other jobs in between."""

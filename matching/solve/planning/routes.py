@@ -29,7 +29,7 @@ END = -1
 YIELDING_SHARE = 0.2
 # Routes allow for goods that are later than estimated by this share of their spread, because a wait delays all later
 # stops.
-LATE_SHARE = 0.6
+LATE_SHARE = 0.8
 # With at most this many legs between all nodes, a table of them is faster than asking the travel model for each route.
 MAX_TABLE = 400_000
 # The nodes of one pass fit into the processor's cache.
