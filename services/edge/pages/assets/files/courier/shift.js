@@ -42,7 +42,7 @@ export const state = {
  * came. `isElsewhere`: another phone or window has taken over.
  */
 export const link = { isAway: false, status: 0, hasStream: false, isElsewhere: false };
-let courierId;
+export let courierId;
 let changed;
 let isConnected = false;
 let closeStream = () => {};
