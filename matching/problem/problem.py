@@ -191,8 +191,8 @@ class Problem:
         As in the newsvendor problem, the cheaper an early courier is, the lower the quantile. The time grows with the
         share of idle couriers whom no other urgent job needs. It is at most the spread, because waiting is paid.
         """
-        spread_s, idle = self.jobs.ready_spread_s, np.count_nonzero(self.couriers.idle)
-        spare_share = (idle + 1 - np.count_nonzero(~self.jobs.is_parcel)) / max(idle, 1)
+        spread_s, idle = self.jobs.ready_spread_s, int(self.couriers.idle.sum())
+        spare_share = (idle + 1 - int((~self.jobs.is_parcel).sum())) / max(idle, 1)
         return np.minimum(spread_s, np.maximum(spare_share * spread_s, BUSY_SPREAD_S))
 
     def rides(self) -> Rides:
