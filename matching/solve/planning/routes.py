@@ -20,12 +20,19 @@ from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.costs import overdue_cost, return_s, time_price
 from matching.problem import MISSING, TOLERANCE_S, Columnar, Insertion, Problem
 from matching.problem.jobs import stay_s
+from matching.problem.problem import BUSY_SPREAD_S
 from matching.schedule import MOST_PLACES, finite
+from matching.solve.planning.promises import Promises
 
 # Pads a route. As an index, it selects the last node, which costs nothing.
 END = -1
+# A job that has its courier to itself is late rather than never, so promises only limit routes of more nodes.
+NODES_OF_JOB = 2
 # The times of a job that must yield to others count this much.
 YIELDING_SHARE = 0.2
+# Routes allow for goods that are later than estimated by this share of their spread, because a wait delays all later
+# stops.
+LATE_SHARE = 0.8
 # With at most this many legs between all nodes, a table of them is faster than asking the travel model for each route.
 MAX_TABLE = 400_000
 # The nodes of one pass fit into the processor's cache.
@@ -41,6 +48,7 @@ class Nodes(Columnar):
     - ``latitude``, ``longitude``: where the courier arrives. ``to_latitude``, ``to_longitude``: where they leave.
     - ``service_s``: from the arrival until the node is served. ``stay_s``: from then until the courier leaves.
     - ``earliest_s``, ``latest_s``, ``due_s``: as in ``Plans``.
+    - ``soonest_s``: as ``earliest_s``, if goods are ready before their estimate.
     - ``weight``: the cost of each second until the node is served.
     - ``load`` (n, 4): the persons, parcels, grams and jobs that the node adds.
     """
@@ -52,6 +60,7 @@ class Nodes(Columnar):
     service_s: Floats
     stay_s: Floats
     earliest_s: Floats
+    soonest_s: Floats
     latest_s: Floats
     due_s: Floats
     weight: Floats
@@ -78,7 +87,8 @@ def _job_nodes(problem: Problem) -> Nodes:
         to_longitude=jobs.longitude,
         service_s=np.full(count, travel.half_pickup_service_s),
         stay_s=rides.leaves_s[first],
-        earliest_s=stops.earliest_s[first],
+        earliest_s=stops.earliest_s[first] + LATE_SHARE * np.minimum(jobs.ready_spread_s, BUSY_SPREAD_S),
+        soonest_s=stops.earliest_s[first] - problem.early_s(),
         latest_s=stops.latest_s[first],
         due_s=np.where(yields, np.inf, stops.due_s[first]),
         # The ride, of which the detour is a part, is the time of the last stop less that of the pickup.
@@ -93,6 +103,7 @@ def _job_nodes(problem: Problem) -> Nodes:
         service_s=travel.half_dropoff_service_s + ride.ride_s - rides_s[0],
         stay_s=rides.stay_s,
         earliest_s=earliest_s[-1],
+        soonest_s=earliest_s[-1],
         latest_s=latest_s,
         due_s=np.where(yields, np.inf, due_s),
         weight=share * weights.detour,
@@ -104,6 +115,7 @@ def _job_nodes(problem: Problem) -> Nodes:
 def _accepted_nodes(problem: Problem) -> Nodes:
     """Return a node for each accepted stop."""
     plans, travel = problem.couriers.plans, problem.travel
+    spread_s = np.minimum(plans.ready_spread_s, BUSY_SPREAD_S)
     ends_job = np.ones(len(plans), bool)
     ends_job[plans.previous_stop[plans.previous_stop != MISSING]] = False
     return Nodes(
@@ -113,7 +125,8 @@ def _accepted_nodes(problem: Problem) -> Nodes:
         to_longitude=plans.longitude,
         service_s=np.where(plans.is_pickup, travel.half_pickup_service_s, travel.half_dropoff_service_s),
         stay_s=stay_s(plans.service_s, plans.is_pickup, travel),
-        earliest_s=plans.earliest_s,
+        earliest_s=plans.earliest_s + LATE_SHARE * spread_s,
+        soonest_s=plans.earliest_s - spread_s,
         latest_s=plans.latest_s,
         due_s=plans.due_s,
         weight=np.where(plans.is_parcel, 0.0, problem.weights.detour),
@@ -125,7 +138,9 @@ def _free_nodes(latitude: Floats, longitude: Floats) -> Nodes:
     """Return nodes that take no time and cost nothing."""
     zeros, forever = np.zeros(latitude.size), np.full(latitude.size, np.inf)
     load = np.zeros((latitude.size, 4), np.int64)
-    return Nodes(latitude, longitude, latitude, longitude, zeros, zeros, -forever, forever, forever, zeros, load)
+    return Nodes(
+        latitude, longitude, latitude, longitude, zeros, zeros, -forever, -forever, forever, forever, zeros, load
+    )
 
 
 @cache
@@ -144,7 +159,8 @@ class RouteCosts:
     """Evaluates routes of the couriers of a problem, and counts this work in ``budget``.
 
     ``accepted`` (W, couriers): the route of each courier without new jobs. ``frozen`` (couriers,): how many of its
-    first nodes stay first. Accepted stops always keep their order.
+    first nodes stay first. Accepted stops always keep their order. ``offer_room`` (couriers,): the most new jobs in
+    the next offer.
     """
 
     def __init__(self, problem: Problem, budget: DeterministicTime) -> None:
@@ -161,6 +177,8 @@ class RouteCosts:
         self.accepted: Ints = np.where(place < plans.lengths, self.first_accepted + plans.first_stop[:-1] + place, END)
         may_insert = sharing.insertion is not Insertion.APPEND
         self.frozen: Ints = np.minimum(plans.lengths, sharing.frozen_stops) if may_insert else plans.lengths
+        in_progress = -np.minimum(nodes.load[self.accepted, -1], 0).sum(axis=0)
+        self.offer_room: Ints = np.clip(sharing.jobs_per_courier - in_progress, 0, sharing.jobs_per_offer)
         self._table = self._leg_table()
         self._loads = self._binding_loads()
         self._time_price = time_price(problem)
@@ -173,6 +191,14 @@ class RouteCosts:
         self._has_service = bool(nodes.service_s.any() or nodes.stay_s.any())
         weights = problem.weights
         self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
+        self._promises = None
+        if problem.keep_promises or np.isfinite(np.append(problem.jobs.ride_limit_s, plans.ride_limit_s)).any():
+            served_s, _, _ = self.times(
+                np.pad(self.accepted, ((0, 1), (0, 0)), constant_values=END), np.arange(len(couriers))
+            )
+            self._promises = Promises(problem, served_s[:-1].T[self.accepted.T != END], number.size)
+        self._reach_s = np.full(number.size, np.inf)
+        self._reach_s[self.is_new_pickup] = problem.reach_s()
 
     def _leg_table(self) -> Floats | None:
         """Return the seconds of each profile from every node to every stop, or None if there are too many.
@@ -214,7 +240,11 @@ class RouteCosts:
         # The limit of jobs also limits the other loads, but accepted parcels do not count as jobs.
         may_bind = (most_jobs * self.nodes.load.max(axis=0) > room.min(axis=0)) | plans.is_parcel.any()
         may_bind[-1] = True
-        return [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
+        loads = [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
+        if not self.problem.commitment.wait_while_safe:
+            # All of a route is offered at once, so it must fit into one offer: a load that is never unloaded.
+            loads.insert(0, (self.is_new_pickup.astype(np.int64), self.offer_room))
+        return loads
 
     # --- Times and costs
 
@@ -229,8 +259,11 @@ class RouteCosts:
         joins: Bools = is_same & (nodes.longitude[routes] == nodes.longitude[previous])
         return joins
 
-    def times(self, routes: Ints, courier: Ints) -> tuple[Floats, Floats, Floats]:
-        """Return when each node is served, the driving time to it, and the least time since the node before it."""
+    def times(self, routes: Ints, courier: Ints, *, if_early: bool = False) -> tuple[Floats, Floats, Floats]:
+        """Return when each node is served, the driving time to it, and the least time since the node before it.
+
+        ``if_early``: goods are ready before their estimates.
+        """
         nodes, couriers, previous = self.nodes, self.problem.couriers, self.previous(routes, courier)
         driving_s = step_s = self.legs_s(previous, routes, couriers.profile[courier]) * couriers.pace[courier]
         if self._has_service:
@@ -238,7 +271,7 @@ class RouteCosts:
         if self.problem.sharing.one_pickup:
             joins = self._joins_visit(routes, previous)
             step_s = np.where(joins, 0.0, step_s)
-        served_s, before_s = nodes.earliest_s[routes], couriers.starts_in_s[courier]
+        served_s, before_s = (nodes.soonest_s if if_early else nodes.earliest_s)[routes], couriers.starts_in_s[courier]
         for served, step in zip(served_s, step_s, strict=True):
             before_s = np.maximum(served, before_s + step, out=served)
         if self.problem.sharing.one_pickup:
@@ -267,6 +300,12 @@ class RouteCosts:
         if self._has_due:
             cost += overdue_cost(weights, served_s - nodes.due_s[routes]).sum(axis=0)
         cost[self._breaks_limit(routes, courier, served_s)] = np.inf
+        if self._promises is not None:
+            is_shared = (length > NODES_OF_JOB) & (length > self.accepted_length[courier])
+            cost[is_shared & self._promises.are_broken(routes, courier, served_s)] = np.inf
+        # Reach counts from the offer, so it does not limit a plan whose offers wait until the courier must leave.
+        if not self.problem.commitment.wait_while_safe:
+            cost[self._is_beyond_reach(routes, courier, served_s, step_s)] = np.inf
         cost[self._misses_reservation(last, courier, end_s)] = np.inf
         return cost
 
@@ -288,6 +327,12 @@ class RouteCosts:
             is_new_visit = self.is_new_pickup[routes] & ~self._joins_visit(routes, self.previous(routes, courier))
             breaks |= is_new_visit & (added > 1)
         return np.asarray(breaks.any(axis=0))
+
+    def _is_beyond_reach(self, routes: Ints, courier: Ints, served_s: Floats, step_s: Floats) -> Bools:
+        """Return in which routes the courier needs too long to arrive at a new pickup, shape (B,)."""
+        travel_s = step_s - self.nodes.service_s[routes]
+        travel_s[1:] += served_s[:-1] - self.problem.couriers.starts_in_s[courier]
+        return np.asarray((travel_s > self._reach_s[routes] + TOLERANCE_S).any(axis=0))
 
     def _misses_reservation(self, last: Ints, courier: Ints, end_s: Floats) -> Ints:
         """Return the routes after which the courier is late for a reserved job, as indices."""

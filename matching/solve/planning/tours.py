@@ -7,11 +7,11 @@ high-performance VRP solver package", 2024, doi:10.1287/ijoc.2023.0055).
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import count
 from typing import NamedTuple
 
 import numpy as np
 import pyvrp
-from pyvrp.stop import MaxIterations
 
 from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
@@ -64,15 +64,14 @@ def parcels_by_shop(problem: Problem) -> tuple[list[Ints], Ints]:
     if not parcels.size:
         return [], parcels
     is_early = (stops.earliest_s[stops.first_stop[parcels] + 1] > EARLY_S) & (_waits_s(problem, parcels) > MARGIN_S)
-    early, parcels = parcels[is_early], parcels[~is_early]
     shops: dict[tuple[float, float], list[int]] = {}
-    for job in parcels[jobs.due_in_s[parcels].argsort(kind="stable")].tolist():
+    for job in sorted(parcels[~is_early].tolist(), key=jobs.due_in_s.item):
         shops.setdefault((jobs.latitude[job], jobs.longitude[job]), []).append(job)
     return [
         own
         for own in map(np.array, shops.values())
         if own.size >= FEWEST_PARCELS or _waits_s(problem, own).any() or _can_wait(problem, own, _spare_s(problem, own))
-    ], early
+    ], parcels[is_early]
 
 
 def _waits_s(problem: Problem, jobs: Ints) -> Floats:
@@ -214,10 +213,14 @@ class TourPlanner:
 
 def _search(model: pyvrp.ProblemData, iterations: int, budget: DeterministicTime) -> pyvrp.Solution:
     """Return the best solution after the iterations, or after as many as the budget allows."""
-    work_s = PARCEL_WORK * min(model.num_clients, NEIGHBOURS)
-    iterations = int(np.clip(budget.left_s / work_s, 0, iterations))
-    budget.count(LEG_WORK * model.num_vehicles * model.num_clients**2 + work_s * iterations)
-    return pyvrp.solve(model, MaxIterations(iterations), collect_stats=False).best
+    done = count()
+
+    def is_done(best_cost: float) -> bool:  # noqa: ARG001 (PyVRP names it)
+        budget.count(PARCEL_WORK * min(model.num_clients, NEIGHBOURS))
+        return budget.is_spent or next(done) >= iterations
+
+    budget.count(LEG_WORK * model.num_vehicles * model.num_clients**2)
+    return pyvrp.solve(model, is_done, collect_stats=False).best
 
 
 def _whole(seconds: Floats) -> Ints:
