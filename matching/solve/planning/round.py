@@ -34,7 +34,7 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
     routed, unmatched = routed_pairs(problem, nearest), unmatched_cost(problem)
     eligible = candidates = candidates_of(nearest.search, routed)
     planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
-    shops, early = parcels_by_shop(problem)
+    shops, early = parcels_by_shop(problem, eligible)
     budget, door = nearest.search.round_budget, np.zeros(unmatched.size, np.int64)
     if len(candidates):
         # Tours need a part of the budget, and so do offers for all routes at once.

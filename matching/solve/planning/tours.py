@@ -17,7 +17,7 @@ from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.graph import Candidates
 from matching.problem import Problem
-from matching.problem.jobs import FEWEST_STOPS
+from matching.problem.jobs import FEWEST_STOPS, RideTimes
 from matching.schedule import finite
 
 # Parcels wait for more until their shop has ordered none for this long, or a third of their spare time has passed.
@@ -54,7 +54,7 @@ class Tour(NamedTuple):
     is_due: bool
 
 
-def parcels_by_shop(problem: Problem) -> tuple[list[Ints], Ints]:
+def parcels_by_shop(problem: Problem, eligible: Candidates) -> tuple[list[Ints], Ints]:
     """Return the jobs that travel in tours, for each shop, and the parcels for which it is too early.
 
     Shops and their jobs are in the order of their deadlines.
@@ -64,24 +64,39 @@ def parcels_by_shop(problem: Problem) -> tuple[list[Ints], Ints]:
     if not parcels.size:
         return [], parcels
     is_early = (stops.earliest_s[stops.first_stop[parcels] + 1] > EARLY_S) & (_waits_s(problem, parcels) > MARGIN_S)
+    early, parcels = parcels[is_early], parcels[~is_early & ~_must_interrupt(problem, eligible, parcels)]
     shops: dict[tuple[float, float], list[int]] = {}
-    for job in sorted(parcels[~is_early].tolist(), key=jobs.due_in_s.item):
+    for job in sorted(parcels.tolist(), key=jobs.due_in_s.item):
         shops.setdefault((jobs.latitude[job], jobs.longitude[job]), []).append(job)
     return [
         own
         for own in map(np.array, shops.values())
         if own.size >= FEWEST_PARCELS or _waits_s(problem, own).any() or _can_wait(problem, own, _spare_s(problem, own))
-    ], parcels[is_early]
+    ], early
+
+
+def _rides(problem: Problem, jobs: Ints) -> RideTimes:
+    return problem.rides().at_pace(jobs, np.ones(jobs.size))
 
 
 def _waits_s(problem: Problem, jobs: Ints) -> Floats:
     """Return how long each job would wait at its door after a direct trip that begins now."""
-    return problem.rides().at_pace(jobs, np.ones(jobs.size)).waits_s(np.zeros(jobs.size))
+    return _rides(problem, jobs).waits_s(np.zeros(jobs.size))
+
+
+def _must_interrupt(problem: Problem, eligible: Candidates, parcels: Ints) -> Bools:
+    """Return which parcels can still be on time, but only before the end of a tour that is less urgent."""
+    plans = problem.couriers.plans
+    last_due_s = plans.due_s[plans.is_parcel & ~plans.is_pickup].max(initial=-np.inf)
+    is_more_urgent: Bools = problem.jobs.due_in_s[parcels] + PRESSING_S < last_due_s
+    pickup_s, pickup_by_s = np.full(len(problem.jobs), np.inf), _rides(problem, parcels).pickup_by_s()
+    np.minimum.at(pickup_s, eligible.job, np.where(problem.couriers.idle[eligible.courier], -np.inf, eligible.seconds))
+    return is_more_urgent & (pickup_by_s > 0) & (pickup_by_s - MARGIN_S < pickup_s[parcels])
 
 
 def _spare_s(problem: Problem, jobs: Ints) -> float:
     """Return how long the jobs can wait, if each of them then has a direct trip."""
-    return float(problem.rides().at_pace(jobs, np.ones(jobs.size)).pickup_by_s().min()) - MARGIN_S
+    return float(_rides(problem, jobs).pickup_by_s().min()) - MARGIN_S
 
 
 def _can_wait(problem: Problem, jobs: Ints, spare_s: float) -> bool:

@@ -182,6 +182,19 @@ def start_tour(bench: Bench) -> list[str]:
     return [stop.job_id for stop in tour.plan[20:]]
 
 
+def test_parcels_that_would_be_late_after_a_less_urgent_tour_interrupt_it() -> None:
+    bench = market(25)
+    start_tour(bench)
+    urgent = [order(bench, north(900 + number), 2400, pickup=north(500)) for number in range(3)]
+    for _ in range(40):
+        for offer in offers_after(bench, 60):
+            bench.answer(offer.offer_id)
+        stop = queries.courier(bench.market, "bo").plan[0]
+        if micros(stop.expected_time) + 60 * SECOND <= bench.now:
+            bench.progress("COMPLETED", stop.job_id, stop=stop.stop_id)
+    assert {bench.state(job_id) for job_id in urgent} == {"COMPLETED"}
+
+
 @pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
 def test_a_tour_goes_on_after_nobody_was_at_a_door(follow_up: str) -> None:
     text = f'extends = "parcels"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
