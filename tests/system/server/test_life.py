@@ -183,7 +183,8 @@ async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
         async with signed_channel(server.target, server.wallet) as channel:
             stub = job_rpc.JobServiceStub(channel)
             for answer in placed:
-                assert (await stub.GetJob(job_pb.GetJobRequest(job_id=answer.job.job_id))).job == answer.job
+                request = job_pb.GetJobRequest(job_id=answer.job.job_id)
+                assert (await stub.GetJob(request, metadata=server.wallet.client("ann"))).job == answer.job
             again = await stub.PlaceJob(place_request("ann", (1.0, 1.0), 7))
             assert again.job.job_id == placed[7].job.job_id
         await server.stop()

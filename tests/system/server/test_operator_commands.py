@@ -75,9 +75,10 @@ async def test_a_job_is_picked_up_handed_over_and_completed_by_command(server, j
     ):
         outcome = await run(server, "job", command, job_id, *more)
         assert outcome.exit_code == 0, outcome.stderr
+    assert (await cy.job("PICKED_UP")).stops[1].place.label == "garage"
     assert "previous step" in (await run(server, "job", "complete", job_id, "--at", "2001-01-05T18:00")).stderr
     assert (await run(server, "job", "complete", job_id)).exit_code == 0
-    assert (await cy.job("COMPLETED")).stops[1].place.label == "garage"
+    assert (await cy.job("COMPLETED")).job_id == job_id
 
 
 async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:
