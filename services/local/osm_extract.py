@@ -46,10 +46,16 @@ def _streets(way: osm.Way) -> Iterator[Street]:
     if tags["highway"] in NOT_STREETS:
         return
     name = tags.get("name") or tags.get("ref") or ""
-    is_tunnel = tags.get("tunnel", "no") not in ("no", "building_passage")  # as in osrm_profile.lua
+    is_through_only = (  # as in osrm_profile.lua
+        tags["highway"] in ("motorway", "motorway_link", "trunk_link")
+        or "yes" in (tags.get("motorroad"), tags.get("expressway"))
+        or (tags["highway"] == "trunk" and tags.get("foot") == "no")
+        or tags.get("bridge", "no") != "no"
+        or tags.get("tunnel", "no") not in ("no", "building_passage")
+    )
     for is_known, nodes in groupby(way.nodes, lambda node: node.location.valid()):
         if is_known and len(set(positions := [(node.lat, node.lon) for node in nodes])) > 1:
-            yield Street(np.array(positions), tags["highway"], name, is_tunnel)
+            yield Street(np.array(positions), tags["highway"], name, is_through_only)
 
 
 @contextmanager

@@ -1,4 +1,4 @@
--- One of OSRM's own profiles, in which no route starts or ends in a tunnel: an address lies on the street above it.
+-- One of OSRM's own profiles, in which no route starts or ends on a motor road, in a tunnel or on a bridge.
 -- The environment names the profile and the folder that holds it.
 api_version = 4
 package.path = os.getenv('GIG_OSRM_PROFILES') .. '/?.lua;' .. package.path
@@ -13,10 +13,24 @@ function profile.setup()
   return settings
 end
 
+local MOTOR_ROADS = { motorway = true, motorway_link = true, trunk_link = true }
+
+-- No door opens onto such a way. An ordinary trunk road can have houses. osm_extract.py has the same rule.
+local function is_through_only(way)
+  local function tag(key, default)
+    return way:get_value_by_key(key) or default or 'no'
+  end
+  return MOTOR_ROADS[tag('highway')]
+    or tag('motorroad') == 'yes'
+    or tag('expressway') == 'yes'
+    or (tag('highway') == 'trunk' and tag('foot', 'yes') == 'no')
+    or tag('bridge') ~= 'no'
+    or (tag('tunnel') ~= 'no' and tag('tunnel') ~= 'building_passage')
+end
+
 function profile.process_way(settings, way, result, relations)
   process_way(settings, way, result, relations)
-  local tunnel = way:get_value_by_key('tunnel')
-  if tunnel and tunnel ~= 'no' and tunnel ~= 'building_passage' then
+  if is_through_only(way) then
     result.is_startpoint = false
   end
 end

@@ -95,7 +95,9 @@ def _write_tables(
     for number, profile in enumerate(sorted(profiles)):
         own, name = streets_of(streets, profile), profile.name.lower()
         progress(TABLES_BEGIN + share * number, f"Preparing the routes for {name}")
-        if not all(street.is_tunnel for street in own) and prepare_graph(osrm, extract, folder, profile, len(own)):
+        if not all(street.is_through_only for street in own) and prepare_graph(
+            osrm, extract, folder, profile, len(own)
+        ):
             progress(TABLES_BEGIN + share * (number + 0.3), f"Computing the table for {name}")
             built[profile] = build_table(own, profile, partial(_routes, osrm, graph_of(folder, profile)))
     if not built:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Callable, Mapping
+from contextlib import AbstractAsyncContextManager, suppress
 from enum import StrEnum
 from math import inf
-from typing import Any
+from typing import Any, TypeVar
 
 import aiohttp
 from yarl import URL
@@ -15,6 +15,7 @@ from yarl import URL
 from geo.travel.models import Profile
 from geo.travel.roads.model import Route, RouteQuery
 from geo.units import Point
+from services.addresses.words import words_of
 from services.runtime.logs import redact_error
 
 # Wall seconds for one request, and the most bytes of its response: a line of about 100,000 points.
@@ -28,7 +29,10 @@ VALHALLA_COSTINGS = {Profile.CAR: "auto", Profile.BICYCLE: "bicycle", Profile.FO
 NO_ROUTE = ("NoRoute", "NoSegment", "DistanceExceeded")
 # Any router responds to this query at once, and it reveals nobody's position.
 PROBE = RouteQuery((0.0, 0.0), (0.0, 0.0), Profile.CAR)
+# The street of an address counts if it is among this many nearest pieces of streets, and within this distance (m).
+NEAREST, OWN_STREET_M = 50, 150.0
 
+T = TypeVar("T")
 Responding = AbstractAsyncContextManager[aiohttp.ClientResponse]
 
 
@@ -70,7 +74,7 @@ class RouterClient:
 
     async def route(self, query: RouteQuery) -> Route:
         """Return the route of a leg. An end that the router cannot move to a street is infinitely far from one."""
-        if (found := await self._ask(query, self.kind)) is not None:
+        if (found := await self._ask(await self._on_own_streets(query), self.kind)) is not None:
             return found[0]
         # Without a route, a router does not say which end is the cause.
         ends = [await self._ask(RouteQuery(end, end, query.profile), self.kind) for end in (query.start, query.end)]
@@ -78,16 +82,36 @@ class RouterClient:
 
     async def line(self, query: RouteQuery) -> list[Point]:
         """Return the points along the route of a leg; none if there is no route."""
-        found = await self._ask(query, self.kind, with_line=True)
+        found = await self._ask(await self._on_own_streets(query), self.kind, with_line=True)
         return [] if found is None else found[1]
 
     async def _ask(self, query: RouteQuery, kind: Kind, *, with_line: bool = False) -> tuple[Route, list[Point]] | None:
         """Return a route and its points, or None if there is no route."""
         send = self._to_osrm if kind is Kind.OSRM else self._to_valhalla
+        return await self._read(lambda: send(query, with_line), lambda body: read_response(body, with_line))
+
+    async def _on_own_streets(self, query: RouteQuery) -> RouteQuery:
+        start = await self._on_own_street(query.start, query.start_label, query.profile)
+        return RouteQuery(start, await self._on_own_street(query.end, query.end_label, query.profile), query.profile)
+
+    async def _on_own_street(self, point: Point, label: str, profile: Profile) -> Point:
+        """Move a point to the street that its label names, if OSRM has it nearby. The label is not sent."""
+        if label and self.kind is Kind.OSRM:
+            path = f"nearest/v1/{OSRM_PROFILES[profile]}/{point[1]:.6f},{point[0]:.6f}"
+            options = {"number": str(NEAREST), "generate_hints": "false"}
+            with suppress(NotUnderstood):  # a server may offer only routes
+                return await self._read(
+                    lambda: self._session.get(self._url_of(path), params=options, allow_redirects=False),
+                    lambda body: _named_point(body, label) or point,
+                )
+        return point
+
+    async def _read(self, send: Callable[[], Responding], read: Callable[[Any], T]) -> T:
+        """Send a request, and return what ``read`` makes of the JSON of its response."""
         try:
-            async with send(query, with_line) as response:
+            async with send() as response:
                 try:
-                    return read_response(json.loads(await _body(response)), with_line)
+                    return read(json.loads(await _body(response)))
                 except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError):
                     text = f"does not respond as OSRM or Valhalla do (HTTP status {response.status})"
                     raise NotUnderstood(text) from None
@@ -103,10 +127,12 @@ class RouterClient:
         return self._session.get(url, params=options, allow_redirects=False)
 
     def _to_valhalla(self, query: RouteQuery, with_line: bool) -> Responding:
-        # An address lies on the street above a tunnel.
-        above = {"search_filter": {"exclude_tunnel": True}}
+        # No door opens onto these ways.
+        streets = {"exclude_tunnel": True, "exclude_bridge": True, "exclude_ramp": True, "max_road_class": "trunk"}
         request = {
-            "locations": [{"lat": latitude, "lon": longitude} | above for latitude, longitude in query[:2]],
+            "locations": [
+                {"lat": latitude, "lon": longitude, "search_filter": streets} for latitude, longitude in query[:2]
+            ],
             "costing": VALHALLA_COSTINGS[query.profile],
             "directions_type": "none",
             "format": "osrm",
@@ -127,6 +153,16 @@ async def _body(response: aiohttp.ClientResponse) -> bytearray:
         if len(body) > MOST_BYTES:
             raise ValueError("the response is too long")
     return body
+
+
+def _named_point(response: Mapping[str, Any], label: str) -> Point | None:
+    """Return the first of OSRM's nearest points that lies on a street which the label names."""
+    written = f" {' '.join(words_of(label))} "
+    for near in response["waypoints"]:
+        name = " ".join(words_of(near["name"]))
+        if name and f" {name} " in written and near["distance"] <= OWN_STREET_M:
+            return float(near["location"][1]), float(near["location"][0])
+    return None
 
 
 def read_response(response: Mapping[str, Any], with_line: bool) -> tuple[Route, list[Point]] | None:

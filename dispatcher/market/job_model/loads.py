@@ -26,15 +26,15 @@ def load_changes(job: job_pb.Job) -> list[Amounts]:
     the earlier courier had, whose stops then add nothing.
     """
     first, *between, _ = route_of(job)
-    aboard = _amounts(first.loaded)
+    aboard = amounts_of(first.loaded)
     changes = [aboard]
     for stop in between:
         if stop.purpose == HANDOVER:
             changes = [*((0, 0, 0) for _ in changes), aboard]
             continue
-        wanted = _amounts(stop.unloaded)
+        wanted = amounts_of(stop.unloaded)
         out = min(aboard[0], wanted[0]), min(aboard[1], wanted[1]), min(aboard[2], wanted[2])
-        changes.append((0, 0, 0) if stop.state == job_pb.STOP_STATE_FAILED else _sum(_amounts(stop.loaded), out, -1))
+        changes.append((0, 0, 0) if stop.state == job_pb.STOP_STATE_FAILED else _sum(amounts_of(stop.loaded), out, -1))
         aboard = _sum(aboard, changes[-1])
     return [*changes, _sum((0, 0, 0), aboard, -1)]
 
@@ -49,14 +49,14 @@ def largest_load(job: job_pb.Job) -> types_pb.Load:
 
 def check_loads(job: job_pb.Job) -> None:
     """Raise InvalidField if a stop unloads more than the vehicle holds. The load of a failed stop is still aboard."""
-    aboard = _amounts(job.stops[FIRST].loaded)
+    aboard = amounts_of(job.stops[FIRST].loaded)
     for rank, stop in enumerate(route_of(job)[1:LAST], 1):
-        left = aboard if stop.state == job_pb.STOP_STATE_FAILED else _sum(aboard, _amounts(stop.unloaded), -1)
+        left = aboard if stop.state == job_pb.STOP_STATE_FAILED else _sum(aboard, amounts_of(stop.unloaded), -1)
         for name, amount, short in zip(("persons", "parcels", "weight_grams"), aboard, left, strict=True):
             if short < 0:
                 text = f"must be at most {amount}, which is in the vehicle then: raise the load of an earlier stop"
                 raise InvalidField(field_of(rank, f"unloaded.{name}"), text, "NOT_ABOARD")
-        aboard = _sum(left, _amounts(stop.loaded))
+        aboard = _sum(left, amounts_of(stop.loaded))
 
 
 # --- Handovers
@@ -88,7 +88,8 @@ def part_of_courier(job: job_pb.Job) -> job_pb.Job:
     return part
 
 
-def _amounts(load: types_pb.Load) -> Amounts:
+def amounts_of(load: types_pb.Load) -> Amounts:
+    """Return the persons, parcels and grams of a load."""
     return load.persons, load.parcels, load.weight_grams
 
 

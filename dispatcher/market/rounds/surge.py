@@ -21,10 +21,11 @@ from dispatcher.market.shared.client_limits import unbacked_jobs
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.state.rounds import QueuedJob, vehicle_mask
+from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.market.travel.disclosure import scattered_e7, without_offers
 from dispatcher.market.travel.speeds import paces
+from dispatcher.market.travel.vehicles import with_room
 from dispatcher.money.prices import DEMAND, Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, SCALE, counted, tick
 from geo.positions.cells import cell_at, cell_name
@@ -80,13 +81,8 @@ def _needs(row: QueuedJob) -> _Needs:
 
 def _has_vehicle(state: MarketState, needs: _Needs) -> bool:
     """Return whether a courier with a usual vehicle of the policy, or a courier who is online, could do a job."""
-    if not needs.skills and any(
-        needs.vehicles & vehicle_mask([usual.vehicle_type])
-        and needs.persons <= usual.capacity.persons
-        and needs.parcels <= usual.capacity.parcels
-        and needs.weight_g <= usual.capacity.weight_grams
-        for usual in state.policy.capacities
-    ):
+    load = needs.persons, needs.parcels, needs.weight_g
+    if not needs.skills and with_room(state.policy.capacities, needs.vehicles, load):
         return True
     columns = state.columns
     fits = (columns.vehicle & needs.vehicles != 0) & (columns.persons >= needs.persons)

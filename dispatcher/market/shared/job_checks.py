@@ -32,6 +32,7 @@ from dispatcher.market.job_model.stops import (
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.roads import check_streets
 from dispatcher.market.travel.speeds import pace_of, travel_of
+from dispatcher.market.travel.vehicles import check_carried
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -146,8 +147,11 @@ def check_job(
         _check_intake(state, job, before, now_us)
     _check_windows(state, job, before, now_us, is_quoted=is_quoted)
     _check_content(job)
-    if job.stops[1:LAST]:
+    between, load = job.stops[1:LAST], job.stops[FIRST].loaded
+    if between:
         check_loads(job)
+    if between or job.vehicle_types or load.weight_grams or load.persons + load.parcels > 1:
+        check_carried(state, job, before)
     if takes_cash(job):
         check_cash(state.policy if before is None else state.policy_of(before), job)
     if not by_operator:

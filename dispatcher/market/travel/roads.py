@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from math import isinf
 from typing import NamedTuple
 
@@ -12,9 +13,10 @@ from dispatcher.core.formatting import shortened
 from dispatcher.core.times import LONGEST_US, SECOND
 from dispatcher.market.job_model.orders import field_of
 from dispatcher.market.job_model.schedule import driving_us, legs_of, paced_us, ranked, visits_of
-from dispatcher.market.job_model.stops import FIRST, points_of
+from dispatcher.market.job_model.stops import FIRST, point_of, points_of, route_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import PROFILES, pace_of, profile_of, travel_of
+from dispatcher.market.travel.vehicles import carriers_of
 from dispatcher.policy.defaults import street_distance_m
 from geo.travel.models import PROFILE_MPS, HourlyTravel, Profile
 from geo.travel.roads.model import Roads, RouteQuery, by_profile, uses_roads
@@ -22,6 +24,7 @@ from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
 
 # --- Legs that people see
 
@@ -35,23 +38,55 @@ class MeasuredLeg(NamedTuple):
 
 
 def priced_profile(roads: Roads, job: job_pb.Job) -> Profile:
-    """Return the profile that prices a job: the first one of the roads that a vehicle of the job may use."""
-    if not roads.profiles:
-        return Profile.CAR
-    allowed = {PROFILES.get(vehicle) for vehicle in job.vehicle_types} or set(Profile)
-    return next((one for one in roads.profiles if one in allowed), min(roads.profiles))
+    """Return the profile that has priced a job."""
+    if job.priced_vehicle and PROFILES[job.priced_vehicle] in roads.profiles:
+        return PROFILES[job.priced_vehicle]
+    return (roads.profiles or (Profile.CAR,))[0]
 
 
-def measured_leg(state: MarketState, start: Point, end: Point, profile: Profile, at_us: int) -> MeasuredLeg:
+def vehicle_to_price(state: MarketState, job: job_pb.Job) -> types_pb.VehicleType:
+    """Return the first vehicle that gets near all stops of a job and has a route over them, or else the best one."""
+    vehicles, near = _vehicles(state, job), []
+    for profile, vehicle in vehicles.items():
+        if _far_stop(state, job, profile) is None:
+            legs = (measured_leg(state, *ends, profile, state.time_us, job) for ends in pairwise(points_of(job)))
+            if not any(isinf(leg.metres) for leg in legs):
+                return vehicle
+            near.append(vehicle)
+    return next(iter(near or vehicles.values()))
+
+
+def _vehicles(state: MarketState, job: job_pb.Job) -> dict[Profile, types_pb.VehicleType]:
+    """Return a vehicle for each profile that may price a job, the preferred one first. A changed job keeps its own."""
+    wanted, able = job.priced_vehicle or state.policy.travel.priced_vehicle, carriers_of(state, job)
+    if not state.policy.travel.priced_vehicle:
+        able.update(job.vehicle_types or [types_pb.VEHICLE_TYPE_CAR])
+    prepared = [one for one in PROFILES if one in able and PROFILES[one] in state.roads.profiles]
+    found: dict[Profile, types_pb.VehicleType] = {}
+    for vehicle in sorted(prepared, key=lambda one: one != wanted):
+        found.setdefault(PROFILES[vehicle], vehicle)
+    return found or {state.roads.profiles[0]: types_pb.VEHICLE_TYPE_UNSPECIFIED}
+
+
+def query_of(start: Point, end: Point, profile: Profile, job: job_pb.Job | None) -> RouteQuery:
+    """Return the query of a leg. An end that is a stop of the job has its label."""
+    labels = {point_of(stop.place.position): stop.place.label for stop in (route_of(job) if job else ())}
+    return RouteQuery(start, end, profile, labels.get(start, ""), labels.get(end, ""))
+
+
+def measured_leg(
+    state: MarketState, start: Point, end: Point, profile: Profile, at_us: int, job: job_pb.Job | None = None
+) -> MeasuredLeg:
     """Return a leg at the usual speed of a profile, with the model's corrections. ``at_us``: when it begins.
 
     If the table has no route, the router's does not count, because no round could plan it.
+    ``job``: its stops prefer the streets of their addresses.
     """
     roads, at_s = state.roads, at_us / SECOND
     if not roads.profiles:
         return MeasuredLeg(*state.travel.leg(*start, *end, at_s), job_pb.TRIP_SOURCE_UNSPECIFIED)
     metres, seconds = by_profile(state.travel, profile).leg(*start, *end, at_s)
-    if not isinf(metres) and (route := roads.route(RouteQuery(start, end, profile))) is not None:
+    if not isinf(metres) and (route := roads.route(query_of(start, end, profile, job))) is not None:
         factor = state.travel.speed_factor(at_s) if isinstance(state.travel, HourlyTravel) else 1.0
         return MeasuredLeg(route.metres, route.seconds / factor, job_pb.TRIP_SOURCE_ROUTER)
     has_table = roads.table is not None and uses_roads(state.travel)
@@ -69,7 +104,7 @@ def routed_pickup(state: MarketState, query: RouteQuery, courier_id: str, at_us:
     route = state.roads.routes.get(query)
     if route is None or isinf(route.metres) or route.start_off_m > street_distance_m(state.policy.travel):
         return None
-    metres, seconds, _ = measured_leg(state, *query, at_us)
+    metres, seconds, _ = measured_leg(state, query.start, query.end, query.profile, at_us)
     at_model_speed = PROFILE_MPS.item(query.profile) / PROFILE_MPS.item(Profile.CAR)
     return metres, seconds * at_model_speed * pace_of(state, courier_id, at_us)
 
@@ -90,24 +125,34 @@ def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us:
 
 
 def check_streets(state: MarketState, job: job_pb.Job, known: Collection[Point]) -> None:
-    """Raise InvalidField for a stop that is further from a street than the policy allows. ``known`` points pass."""
-    roads, most_m = state.roads, street_distance_m(state.policy.travel)
-    points, profile = points_of(job), priced_profile(roads, job)
+    """Raise InvalidField unless a vehicle gets as near to all stops as the policy demands. ``known`` points pass."""
+    ranks = []
+    for profile in _vehicles(state, job):
+        if (rank := _far_stop(state, job, profile, known)) is None:
+            return
+        ranks.append(rank)
+    text = (
+        f"is more than {street_distance_m(state.policy.travel)} m from a street of this market's map. Choose a place"
+        " nearer to a street (the limit is travel.street_distance_metres of the policy)"
+    )
+    raise InvalidField(field_of(ranks[-1], "place.position"), text, "FAR_FROM_STREET")
+
+
+def _far_stop(state: MarketState, job: job_pb.Job, profile: Profile, known: Collection[Point] = ()) -> int | None:
+    """Return the rank of the first stop that is too far from the streets of a profile, and is not ``known``."""
+    roads, points = state.roads, points_of(job)
     for index, ((rank, _), point) in enumerate(zip(ranked(job), points, strict=True)):
         if point in known:
             continue
         # The legs that price the trip also say how far their ends are from a street.
         start, end = points[max(index - 1, 0) :][:2]
-        if (route := roads.route(RouteQuery(start, end, profile))) is not None:
+        if (route := roads.route(query_of(start, end, profile, job))) is not None:
             off_m = route.end_off_m if index else route.start_off_m
         else:
             off_m = 0.0 if roads.table is None else roads.table.on(profile).street_distance_m(*point)
-        if off_m > most_m:
-            text = (
-                f"is more than {most_m} m from a street of this market's map. Choose a place nearer to a street"
-                " (the limit is travel.street_distance_metres of the policy)"
-            )
-            raise InvalidField(field_of(rank, "place.position"), text, "FAR_FROM_STREET")
+        if off_m > street_distance_m(state.policy.travel):
+            return rank
+    return None
 
 
 def lacks_route(state: MarketState, job: job_pb.Job) -> bool:

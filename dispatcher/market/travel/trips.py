@@ -14,9 +14,10 @@ from dispatcher.market.job_model.promises import trip_of
 from dispatcher.market.job_model.schedule import Leg, Trip, legs_of, paced_us, set_legs, visits_of
 from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, route_of, stops_passed, wanted_us
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel.roads import MeasuredLeg, measured_leg, priced_profile
+from dispatcher.market.travel.roads import MeasuredLeg, measured_leg, priced_profile, vehicle_to_price
 from dispatcher.money.prices import Served
 from dispatcher.money.tariffs import MOST
+from geo.travel.models import Profile
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 
@@ -42,9 +43,12 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
     visits = visits_of(job, state.job_rules.usual_service_us)
     legs = [Leg(0, 0)] if driven is None else legs_of(job)[: stops_passed(job)]
     start, done = driven or Driven(visits[FIRST].point, Leg(0, 0))
-    profile = priced_profile(state.roads, job)
+    profile = Profile.CAR
+    if state.roads.profiles:
+        job.priced_vehicle = vehicle_to_price(state, job)
+        profile = priced_profile(state.roads, job)
     for visit in visits[len(legs) :]:
-        measured = measured_leg(state, start, visit.point, profile, leaves_us)
+        measured = measured_leg(state, start, visit.point, profile, leaves_us, job)
         left, job.trip_source = _rounded(measured, visit.rank), max(job.trip_source, measured.source)
         legs.append(Leg(done.metres + left.metres, done.seconds + left.seconds))
         start, done = visit.point, Leg(0, 0)
@@ -71,8 +75,8 @@ def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now
     is_skipped = stop.state == job_pb.STOP_STATE_FAILED and not stop.HasField("arrive_time")
     profile, least = priced_profile(state.roads, job), Leg(0, 0)
     if not is_skipped:
-        least = _rounded(measured_leg(state, visits[before].point, here, profile, now_us), rank)
-    left = _rounded(measured_leg(state, here, visits[rank].point, profile, now_us), rank)
+        least = _rounded(measured_leg(state, visits[before].point, here, profile, now_us, job), rank)
+    left = _rounded(measured_leg(state, here, visits[rank].point, profile, now_us, job), rank)
     metres, seconds = planned.metres - left.metres, planned.seconds - left.seconds
     return Driven(here, Leg(max(metres, least.metres), max(seconds, least.seconds)))
 

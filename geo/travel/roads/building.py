@@ -22,12 +22,15 @@ MOST_CELLS = 2048
 
 
 class Street(NamedTuple):
-    """A way of OpenStreetMap. ``positions`` (n, 2): latitudes and longitudes. ``kind``: its tag highway."""
+    """A way of OpenStreetMap. ``positions`` (n, 2): latitudes and longitudes. ``kind``: its tag highway.
+
+    ``is_through_only``: no route starts or ends on it, as on a motorway, in a tunnel or on a bridge.
+    """
 
     positions: Floats
     kind: str
     name: str = ""
-    is_tunnel: bool = False
+    is_through_only: bool = False
 
 
 class Routes(NamedTuple):
@@ -100,7 +103,7 @@ def streets_of(streets: Sequence[Street], profile: Profile) -> list[Street]:
 class _Points:
     """Points along streets, in columns of length n.
 
-    ``is_open``: whether it lies outside tunnels. ``is_typical``: whether it lies on an ordinary street, whose routes
+    ``is_open``: whether a route can start there. ``is_typical``: whether it lies on an ordinary street, whose routes
     are like those of the streets around it. ``links`` (m, 2): the pairs that follow each other on a street.
     """
 
@@ -116,7 +119,7 @@ def _points_on(streets: Sequence[Street]) -> _Points:
     lines = shapely.segmentize(shapely.linestrings(nodes, indices=of_street), STEP_M / DEGREE_M)
     positions, street = shapely.get_coordinates(lines, return_index=True)
     _, first, point = np.unique(position_keys(*positions.T), return_index=True, return_inverse=True)
-    is_open = np.array([not each.is_tunnel for each in streets])[street]
+    is_open = np.array([not each.is_through_only for each in streets])[street]
     is_typical = np.array([each.kind not in FAST | FOOTWAYS | {"service"} for each in streets])[street]
     links = np.stack([point[:-1], point[1:]], axis=1)[street[:-1] == street[1:]]
     return _Points(positions[first], np.bincount(point, is_open) > 0, np.bincount(point, is_typical) > 0, links)

@@ -41,11 +41,13 @@ class RoadTimes(TravelTime, Protocol):
 
 
 class RouteQuery(NamedTuple):
-    """A leg to ask a router for."""
+    """A leg to ask a router for. Each end prefers the street that its label names."""
 
     start: Point
     end: Point
     profile: Profile
+    start_label: str = ""
+    end_label: str = ""
 
 
 class Route(NamedTuple):

@@ -10,6 +10,7 @@ from typing import Literal
 
 from dispatcher import policy as policies
 from dispatcher.core import money
+from dispatcher.market.travel.speeds import PROFILES
 from gig.v1 import types_pb2 as types_pb
 from services.addresses.words import words_of
 
@@ -139,6 +140,10 @@ capacities = [
 # operator_name = "The name of your organisation"
 # contact = "A name, with a phone number or an email address"
 
+# With a map, this vehicle's route sets the price and pay. Another one counts where it cannot do the job.
+[travel]
+priced_vehicle = "{priced_vehicle}"
+
 [payments]
 on_account = true  # prices and pay stay open until you settle the month
 most_cash_minor_units = {most_money}  # that a courier collects for one job
@@ -225,6 +230,7 @@ def policy_text(choices: Choices) -> str:
         most_expense=min(EXPENSE_JOBS * usual, LARGEST),
         most_money=min(MONEY_JOBS * usual, LARGEST),
         goods=GOODS.format(types_pb.Goods.Name(choices.goods)) if choices.goods else "",
+        priced_vehicle=types_pb.VehicleType.Name(min(choices.vehicles, key=lambda vehicle: PROFILES[vehicle])),
         capacities="\n".join(_capacity_row(choices.kind, vehicle) for vehicle in choices.vehicles),
     )
 

@@ -13,6 +13,7 @@ from time import monotonic
 from typing import TypeVar
 
 from dispatcher.core.errors import DispatchError
+from dispatcher.market.travel.roads import query_of
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, RoadTimes, RouteQuery
 from geo.units import Point
@@ -94,14 +95,17 @@ class Routes:
         finally:
             roads.routes = router.routes
 
-    async def legs_through(self, points: Sequence[Point], profile: Profile) -> list[job_pb.RouteLeg]:
+    async def legs_through(
+        self, points: Sequence[Point], profile: Profile, job: job_pb.Job | None = None
+    ) -> list[job_pb.RouteLeg]:
         """Return the line between each two points: the router's, or else a straight one.
 
         The legs are asked for one by one, so that lines never take many of the connections that prices need.
+        ``job``: its stops prefer the streets of their addresses.
         """
         legs = []
         for start, end in pairwise(points):
-            line = () if self.router is None else await self.router.line(RouteQuery(start, end, profile))
+            line = () if self.router is None else await self.router.line(query_of(start, end, profile, job))
             leg = job_pb.RouteLeg(source=job_pb.TRIP_SOURCE_ROUTER if line else job_pb.TRIP_SOURCE_STRAIGHT_LINE)
             for latitude, longitude in line or (start, end):
                 leg.positions.add(latitude=latitude, longitude=longitude)

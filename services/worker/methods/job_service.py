@@ -150,7 +150,7 @@ class JobService:
     async def get_job_route(self, call: Call[job_service_pb.GetJobRouteRequest]) -> job_service_pb.GetJobRouteResponse:
         job, routes = await self._served.job(call.request.job_id), self._served.routes
         call.authorize(job.client_id)
-        legs = await routes.legs_through(points_of(job), priced_profile(routes.roads, job))
+        legs = await routes.legs_through(points_of(job), priced_profile(routes.roads, job), job)
         return job_service_pb.GetJobRouteResponse(legs=legs)
 
     async def get_tracking_link(

@@ -17,11 +17,13 @@ from typer.testing import CliRunner
 
 from geo.travel.models import Profile
 from geo.travel.roads.files import RoadsError, folder_of
+from geo.travel.roads.model import RouteQuery
 from geo.travel.roads.table import RoadTable
 from services.cli.main import app
 from services.edge.pages.base_map import TileFile
 from services.local import osrm
 from services.local.roads import street_tiles_of
+from services.routing.client import RouterClient, new_session
 from tests.support.street_maps import BLOCK_M, StreetMap
 
 OSM = Path(__file__).parents[4] / "shared/data/osm"
@@ -105,6 +107,29 @@ def test_neither_the_table_nor_the_router_has_places_in_tunnels_or_on_ferries(ro
     with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(roads.path), Profile.CAR)) as url:
         snapped = osrm.routes_between(url, places, places).snapped
     assert snapped == pytest.approx(np.array([CITY.place(0, 0), CITY.place(4, 4)]), abs=1e-5)
+
+
+@pytest.mark.parametrize(
+    ("tags", "label", "blocks"),
+    [
+        ({"highway": "motorway"}, "", 1),
+        ({"highway": "trunk", "motorroad": "yes"}, "", 1),
+        ({"highway": "primary", "bridge": "viaduct"}, "", 1),
+        ({"highway": "trunk"}, "", 7.3),
+        ({"name": "Hintergasse"}, "Schulstr. 40, Altstadt", 1),
+    ],
+)
+async def test_a_door_is_on_its_street_and_not_on_the_road_behind_it(tmp_path, tags, label, blocks) -> None:
+    town = StreetMap()
+    town.way((0, 0), (0, 5), (0, 10), name="Schulstraße")
+    town.way((0, 0), (0.3, 0), (0.3, 10), (0, 10), **tags)
+    assert prepare(town.write(tmp_path / "town.osm"), "--profile", "car").exit_code == 0
+    query = RouteQuery(town.place(0, 3), town.place(0.25, 4), Profile.CAR, end_label=label)
+    with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(tmp_path / "town"), Profile.CAR)) as url:
+        async with new_session() as session:
+            assert (await RouterClient(session, url).route(query)).metres / BLOCK_M == pytest.approx(blocks, abs=0.1)
+    if not label:
+        assert town.blocks(RoadTable(tmp_path / "town"), (0, 3), (0.25, 4)) == pytest.approx(blocks, abs=0.5)
 
 
 def test_the_command_names_the_network_its_profiles_and_its_islands(prepared) -> None:

@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 
 from dispatcher.core.commands import Command
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from geo.travel.roads.model import Roads
@@ -69,6 +70,8 @@ class CargoSimulation(Simulation):
 
     def __init__(self, instance: CargoInstance, policy: policy_pb.Policy, vehicles: int | None = None) -> None:
         self.events: list[events_pb.Event] = []
+        policy = copied(policy)
+        policy.jobs.accept_any_load = True  # a vehicle with enough seats may begin later
         super().__init__(Market.new(Roads(instance.roads)), policy, DAY_START_US, self.events.extend)
         self._instance, self._roads = instance, instance.roads
         self._vehicles = instance.vehicles[:vehicles]

@@ -55,6 +55,7 @@ def adapt_policy(
             policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
         )
     adapted.travel.trust_stated_speeds = True
+    adapted.jobs.accept_any_load = True
     if isinstance(travel, Planar) or not (own_travel or has_usual_speed(travel)):
         # The trace gives its own speed, for whatever vehicles it has.
         adapted.travel.ClearField("vehicle_speeds")

@@ -146,6 +146,26 @@ def test_no_job_is_offered_to_a_vehicle_without_a_route_over_its_stops(preset: s
     assert (bench.state("across"), bench.state("along")) == ("QUEUED", "OFFERED")
 
 
+@pytest.mark.parametrize(("grams", "vehicle", "metres"), [(1_000, BICYCLE, 1_000), (150_000, CAR, 5_000)])
+def test_the_vehicle_of_the_policy_prices_the_jobs_that_it_can_carry(grams, vehicle, metres) -> None:
+    chosen = policy.load("plain")
+    chosen.travel.priced_vehicle = BICYCLE
+    job = deliver(city(chosen), dropoff=ACROSS, load=types_pb.Load(parcels=1, weight_grams=grams))
+    assert (job.priced_vehicle, job.trip_distance_metres) == (vehicle, metres)
+
+
+@pytest.mark.parametrize("by_car", [Route(900, 90, end_off_m=501), Route(inf, inf)])
+def test_a_place_that_no_car_reaches_is_served_if_a_bicycle_can_carry_the_load(by_car: Route) -> None:
+    bench = city(routes={TO_THE_OTHER_BANK: by_car})
+    deliver(bench, dropoff=north(300))
+    change = quote_dropoff(bench, ACROSS)
+    bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
+    for job in bench.job(), deliver(bench, "new", dropoff=ACROSS):
+        assert (job.priced_vehicle, job.trip_distance_metres) == (BICYCLE, 1_000)
+    with pytest.raises(InvalidField, match=r"dropoff\.position"):
+        deliver(bench, "heavy", dropoff=ACROSS, load=types_pb.Load(weight_grams=150_000))
+
+
 def test_a_trip_that_no_round_could_plan_is_refused_whatever_the_router_says() -> None:
     bench = city(table=RiverCity(without_bridge=ALL), routes={TO_THE_OTHER_BANK: Route(900, 90)})
     with pytest.raises(InvalidField, match="cannot be reached"):

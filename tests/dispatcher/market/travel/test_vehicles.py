@@ -1,0 +1,51 @@
+"""An order that no vehicle of the market can carry is refused, with the limit."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import InvalidField
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.types_pb2 import JOB_KIND_DELIVERY, VEHICLE_TYPE_BICYCLE, VEHICLE_TYPE_VAN, Load
+from tests.support.kit import Bench, north, stop
+
+HEAVY = Load(parcels=1, weight_grams=400_000)
+
+
+def bicycles(*, accept_any_load: bool = False) -> Bench:
+    chosen = policy.load("plain")
+    del chosen.capacities[:]
+    chosen.capacities.add(vehicle_type=VEHICLE_TYPE_BICYCLE, capacity=Load(parcels=6, weight_grams=15_000))
+    chosen.jobs.accept_any_load = accept_any_load
+    return Bench(chosen)
+
+
+@pytest.mark.parametrize(
+    ("order", "text"),
+    [
+        ({"load": HEAVY}, "weight_grams.* at most 15 kg"),
+        ({"load": Load(parcels=7)}, "parcels.* at most 6,"),
+        ({"stops": [stop(north(300), loaded=Load(parcels=6))]}, "parcels.* at most 6,"),
+        ({"vehicle_types": [VEHICLE_TYPE_VAN]}, "names no vehicle"),
+    ],
+)
+def test_an_order_beyond_all_vehicles_is_refused_unless_the_policy_accepts_it(order: dict, text: str) -> None:
+    with pytest.raises(InvalidField, match=text):
+        bicycles().place(kind=JOB_KIND_DELIVERY, **order)
+    assert bicycles(accept_any_load=True).place(kind=JOB_KIND_DELIVERY, **order).number
+
+
+def test_the_own_vehicle_of_a_courier_counts_after_the_shift() -> None:
+    bench = bicycles()
+    bench.online(vehicle_type=VEHICLE_TYPE_VAN, capacity=HEAVY)
+    bench.do(Command(GoOfflineRequest(courier_id="bo")))
+    assert bench.place(kind=JOB_KIND_DELIVERY, load=HEAVY).number
+
+
+def test_the_trailer_in_a_profile_counts_before_the_first_shift() -> None:
+    bench, trailer = bicycles(), {"vehicle_type": VEHICLE_TYPE_BICYCLE, "capacity": Load(weight_grams=400_000)}
+    bench.do(Command(SetProfileRequest(person_id="bo", capacity=trailer)))
+    assert bench.place(kind=JOB_KIND_DELIVERY, load=HEAVY).number
