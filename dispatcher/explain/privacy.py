@@ -103,6 +103,8 @@ def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> Non
 
     ``is_held``: as for the job.
     """
+    if change.HasField("attributes"):
+        _clear(change.attributes, "items", "reference")
     for stop in change.stops:
         stop.ClearField("details")
         if not is_held:

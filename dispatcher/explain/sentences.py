@@ -63,6 +63,7 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
         pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator asked to consider all couriers again for job {jobs}."),
         pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} of job {jobs}."),
+        pb.INTERVENTION_KIND_EDIT_JOB: N_("An operator edited job {jobs}."),
         pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator completed job {jobs}."),
         pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a late report about job {jobs}."),
         pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator refused a late report about job {jobs}."),

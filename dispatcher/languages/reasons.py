@@ -90,6 +90,7 @@ SENTENCES = complete(
         pb.REASON_CODE_NO_ROOM: N_("the courier's vehicle no longer has room for the job"),
         pb.REASON_CODE_NOBODY_THERE: N_("nobody was at the door"),
         pb.REASON_CODE_OPERATOR_DECIDED: N_("an operator decided it"),
+        pb.REASON_CODE_POSTPONED: N_("the pickup was postponed"),
         pb.REASON_CODE_AGREED_WITH_OPERATOR: N_("the courier agreed with an operator"),
         # Constraints that a plan breaks. Each code after the first ends with the name of its constraint.
         pb.REASON_CODE_VIOLATION: "{job}: {rule}",

@@ -102,6 +102,7 @@ class AsyncRiderClient(AsyncPerson):
         stops: Iterable[AnyPlace | job_pb.Stop] | None = None,
         dropoff: AnyPlace | pb.Dropoff | None = None,
         replace: bool = False,
+        spec: job_pb.JobSpec | None = None,
         request_id: str = "",
     ) -> job_pb.JobChange:
         """Return the price of a change of a job, and what prevents it. Nothing changes yet.
@@ -109,10 +110,14 @@ class AsyncRiderClient(AsyncPerson):
         ``pickup``, ``pickup_after``: another place and time, until the courier has arrived; None to keep them.
         ``stops``: all stops between pickup and drop-off that the courier has not reached; None to keep them.
         ``dropoff``: None to keep it. Each stop keeps the times, contact and other fields that you leave out, unless you
-        set ``replace``.
+        set ``replace``. ``spec``: instead of all these, the whole order as it should be.
         """
         request = pb.QuoteChangeRequest(
-            request_id=request_id or new_request_id(), client_id=self._person_id, job_id=job_id_of(job), replace=replace
+            request_id=request_id or new_request_id(),
+            client_id=self._person_id,
+            job_id=job_id_of(job),
+            replace=replace,
+            spec=spec,
         )
         if pickup is not None:
             request.pickup.CopyFrom(pickup if isinstance(pickup, pb.Pickup) else pb.Pickup(place=place_at(pickup)))

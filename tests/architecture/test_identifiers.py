@@ -29,10 +29,6 @@ ALLOWED = {
     ("dispatcher/explain/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
     ("dispatcher/explain/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",
     (
-        "dispatcher/market/operations/stop_corrections.py",
-        "'; '.join((f'job {job_id} by {duration_text(late_us)}' for job_id, late_us in late.items()))",
-    ): "part of a sentence",
-    (
         "dispatcher/market/job_model/stops.py",
         "', '.join((str(stop.stop_id) for stop in route_of(job)))",
     ): "part of a sentence",

@@ -102,7 +102,7 @@ _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     ),
     series_pb.JobSeries: (_Texts(_OF_SPEC, _of_client),),
     job_pb.JobChange: (
-        _Texts(_OF_STOPS, _of_job),
+        _Texts((*_OF_STOPS, "attributes.items", "attributes.reference"), _of_job),
         _Texts(("stops.reason", "stops.cash_taken.reason"), _of_courier),
         _Texts(("reason",), _of_who_answered),
     ),

@@ -23,6 +23,7 @@ _ACTIONS = complete(
         transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: N_("{operator} moved the job to another courier."),
         transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: N_("{operator} restarted matching for the job."),
         transparency_pb.INTERVENTION_KIND_CHANGE_STOP: N_("{operator} corrected a stop."),
+        transparency_pb.INTERVENTION_KIND_EDIT_JOB: N_("{operator} edited the job."),
         transparency_pb.INTERVENTION_KIND_END_SHIFT: N_("{operator} ended the shift."),
         transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("{operator} recorded the job as completed."),
         transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("{operator} accepted a late report."),

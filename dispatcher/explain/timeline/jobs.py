@@ -163,7 +163,7 @@ def ready_reported(body: pb.ReadyReported, words: Narrator) -> str:
 
 def stop_changed(body: pb.StopChanged, words: Narrator) -> str:
     job = body.job
-    if not body.stop_id:  # a change by the client
+    if not body.stop_id:  # a quoted change
         label = job.stops[LAST].place.label
         message = N_("The trip now leads to {place}") if label else N_("The trip now has another route")
         trip, distance = _with_stops(words.gettext(message, place=label), job, words), job.trip_distance_metres
@@ -187,6 +187,8 @@ def stop_changed(body: pb.StopChanged, words: Narrator) -> str:
 
 def change_quoted(body: pb.ChangeQuoted, words: Narrator) -> str:
     change, message = body.change, N_("{client} asked for the price of a change: {after} instead of {before}.")
+    if change.by_operator:
+        message = N_("An operator asked for the price of a change: {after} instead of {before}.")
     obstacles = "; ".join(change.obstacles)
     return joined(
         words.gettext(message, client=body.client_id, after=change.after.fare.total, before=change.before.fare.total),

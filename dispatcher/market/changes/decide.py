@@ -1,12 +1,12 @@
-"""Let a client change a placed job: quote the change, let the client accept, then ask the courier if affected."""
+"""Change a placed job: quote the change, and accept it. A client's change then asks the courier if it affects them."""
 
 from __future__ import annotations
 
 from math import ceil
 
 from dispatcher.core import commands
-from dispatcher.core.errors import NotFound, WrongState
-from dispatcher.core.formatting import duration_text, moment_text, time_text
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import micros, set_time, span
 from dispatcher.languages.reasons import sentence
@@ -19,15 +19,28 @@ from dispatcher.market.changes.jobs import (
     edit_job,
     keep_promise,
     least_delay_us,
+    limit_prices,
     plan_after,
+    promise_from_now,
+    released_if_postponed,
 )
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, LAST, expected_us, points_of, route_of, wanted_us
 from dispatcher.market.reservations.decide import end_with_terms, late_fee
-from dispatcher.market.rounds.offers import open_offers, withdrawal
+from dispatcher.market.rounds.offers import open_offers, record_for_asked, withdrawal
 from dispatcher.market.rounds.plan_checks import Plan, PlanViolation
+from dispatcher.market.shared.interventions import BY_OPERATOR, about_job, record
 from dispatcher.market.shared.job_checks import checked_again, held_job, job_of_client
-from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
+from dispatcher.market.state.changes import (
+    ASKED,
+    DECLINED,
+    MADE,
+    QUOTED,
+    TIMED_OUT,
+    WITHDRAWN,
+    close_change,
+    forget_courier,
+)
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -42,7 +55,9 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.courier_service_pb2 import AnswerChangeRequest
 from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.types_pb2 import Postings, Price
+from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_EDIT_JOB
+from gig.v1.types_pb2 import REASON_CODE_POSTPONED, Postings, Price, Reason
 
 # How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
 # otherwise compute where the courier was.
@@ -52,6 +67,7 @@ _DELAYS = {
     "ride": "would ride {} longer than allowed",
 }
 
+POSTPONED = Reason(code=REASON_CODE_POSTPONED)
 BY_CLIENT = "the client changed the job"
 # A courier drives on while people decide. Quoted prices hold while new ones differ by at most this much driving.
 SLACK_KM, SLACK_MINUTES = 1, 2
@@ -63,47 +79,60 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
     now_us = context.now_us
     job = _changeable_job(state, request.job_id, request.client_id)
     seen = context.live.seen(job.courier_id)
-    if job.change.state == ASKED:
+    by_operator = context.role == "operator"
+    if request.waive_higher_fare and not by_operator:
+        raise InvalidField("waive_higher_fare", "can only be set by an operator")
+    if job.change.state == ASKED and by_operator:
+        _draft_outcome(job, WITHDRAWN, BY_OPERATOR, context)
+    elif job.change.state == ASKED:
         until = time_text(micros(job.change.expire_time), state.time_zone)
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
-    route = requested(state, job, request, now_us)
-    shown = seen_by_client(state, job, seen)
-    with fields_of_request(job, route, request):
-        check_edit(state, job, route, now_us)
-        edit = edit_job(state, job, route, shown, now_us)
-    changed, plan = edit.job, plan_after(state, edit.job, shown, now_us)
-    keep_promise(state, edit, plan, now_us)
+    wanted, shown = requested(state, job, request, now_us), seen_by_client(state, job, seen)
+    wanted.by_operator = by_operator
+    with fields_of_request(job, wanted.stops, request):
+        edit, plan = _edited(state, job, wanted, shown, now_us)
+    changed = edit.job
     event = context.add()
     event.change_quoted.client_id = job.client_id
     change = event.change_quoted.change
+    change.CopyFrom(wanted)
     change.change_id, change.job_id, change.state = context.new_id("change", event), job.job_id, QUOTED
     change.policy_version, change.tariff_version = job.policy_version, job.tariff_version
+    del change.stops[:]
     change.stops.extend(route_of(changed))
-    for record in change.stops:
-        record.ClearField("reason")  # a quote names no courier, so erasing the courier would miss this text
+    for stop in change.stops:
+        stop.ClearField("reason")  # a quote names no courier, so erasing the courier would miss this text
     change.before.CopyFrom(_terms(job, plan_after(state, job, shown, now_us)))
     change.after.CopyFrom(_terms(changed, plan))
     _fill_etas(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
     change.pickup_moved_metres = route_metres(state, job.courier_id, points_of(job)[FIRST], points_of(changed)[FIRST])
-    change.needs_answer = plan is not None and not edit.is_minor
-    change.cancellation_fee_minor_units = _fee_amount(state, edit, now_us)
-    change.obstacles.extend(_obstacles(state, edit, plan, now_us))
+    change.needs_answer = job.state in lifecycle.HELD and not (edit.is_minor or by_operator)
+    change.releases_courier = changed.courier_id != job.courier_id
+    change.cancellation_fee_minor_units = 0 if by_operator else _fee_amount(state, edit, now_us)
+    for text, is_delay in _obstacles(state, edit, plan, now_us).items():
+        (change.delays if by_operator and is_delay else change.obstacles).append(text)
     set_time(change.expire_time, now_us + span(state.policy.jobs.quote_validity))
     return job.job_id
 
 
 @decides(ChangeJobRequest)
 def change_job(state: MarketState, request: ChangeJobRequest, context: Context) -> str:
-    """Accept a quoted change for the client. It comes into force now, or the courier is asked first."""
+    """Accept a quoted change. It comes into force now, or the courier is asked first."""
     now_us = context.now_us
     job = _changeable_job(state, request.job_id, request.client_id)
     seen = context.live.seen(job.courier_id)
     change = _open_change(job, request.change_id, QUOTED, now_us)
+    if change.by_operator != (context.role == "operator"):
+        raise WrongState("CHANGE_EXPIRED", "somebody else has asked for this price: ask again", job_id=job.job_id)
     edit, plan = _quoted_edit(state, job, seen, now_us)
-    if found := _obstacles(state, edit, plan, now_us):
+    found = _obstacles(state, edit, plan, now_us)
+    if change.by_operator and all(found.values()):
+        _draft_intervention(state, edit, plan, list(found), request, context)
+        return job.job_id
+    if found:
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
     if _fee_amount(state, edit, now_us) > change.cancellation_fee_minor_units:
         text = "the change now ends a courier's reservation late, which costs a fee: ask for a new price"
@@ -111,23 +140,34 @@ def change_job(state: MarketState, request: ChangeJobRequest, context: Context) 
     accepted = context.add().change_accepted
     accepted.client_id = job.client_id
     accepted.change.CopyFrom(change)
-    if plan is not None and not edit.is_minor:
+    if job.state in lifecycle.HELD and not edit.is_minor:
         accepted.change.state, accepted.change.courier_id = ASKED, job.courier_id
         accepted.change.needs_answer = True  # the job may have had no courier when it was priced
+        accepted.change.releases_courier = plan is None
         _fill_etas(accepted.change, plan)
         set_time(accepted.change.expire_time, now_us + span(state.policy.offers.time_to_answer))
         return job.job_id
     close_change(accepted.change, MADE)
     edit.job.change.CopyFrom(accepted.change)
-    event = draft_edit(state, edit, plan, seen, BY_CLIENT, context, _late_fee(state, edit, now_us))
-    if wanted_us(job) != wanted_us(edit.job):  # only without a courier, who would have to agree
-        if state.queue_moment(edit.job) > now_us:
-            event.job.state = lifecycle.SCHEDULED
-            event.job.ClearField("queue_time")
-        else:
-            # The longest wait counts from now, also for a job that was in the queue.
-            context.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
+    _draft_edit(state, edit, plan, seen, BY_CLIENT, context, _late_fee(state, edit, now_us))
     return job.job_id
+
+
+def _draft_intervention(
+    state: MarketState, edit: Edit, plan: Plan | None, delays: list[str], request: ChangeJobRequest, context: Context
+) -> None:
+    """Draft an operator's change with its record. Raise WrongState for ``delays`` that the request does not accept."""
+    job, changed = state.jobs[request.job_id], edit.job
+    if delays and not request.accept_late:
+        raise WrongState("LATE", f"{'; '.join(delays)}. Set accept_late to change the job anyway", job_id=job.job_id)
+    if plan is None and least_delay_us(state, changed, context.now_us):
+        promise_from_now(state, changed, context.now_us)
+    by = InterveneRequest(operator_id=context.caller_id, reason=request.reason.strip() or "the order was corrected")
+    kind, about = INTERVENTION_KIND_EDIT_JOB, about_job(lifecycle.without_offer(job))
+    record(context, kind, by, **about)
+    record_for_asked(state, context, kind, by, job, about["courier_id"])
+    close_change(changed.change, MADE)
+    _draft_edit(state, edit, plan, context.live.seen(job.courier_id), BY_OPERATOR, context)
 
 
 @decides(AnswerChangeRequest)
@@ -149,8 +189,29 @@ def answer_change(state: MarketState, request: AnswerChangeRequest, context: Con
         _draft_outcome(job, WITHDRAWN, "; ".join(found), context)
     else:
         edit.job.change.CopyFrom(_draft_outcome(job, MADE, "", context))
-        draft_edit(state, edit, plan, seen, BY_CLIENT, context)
+        _draft_edit(state, edit, plan, seen, BY_CLIENT, context)
     return job.job_id
+
+
+def _edited(
+    state: MarketState,
+    job: job_pb.Job,
+    change: job_pb.JobChange,
+    shown: commands.SeenAt | None,
+    now_us: int,
+) -> tuple[Edit, Plan | None]:
+    """Check and price a new or a quoted change. Return the changed job, and the plan of its courier."""
+    job, is_quoted = released_if_postponed(state, job, change.stops[FIRST], now_us), bool(change.change_id)
+    attributes = change.attributes if change.HasField("attributes") else None
+    check_edit(state, job, change.stops, now_us, attributes, is_quoted=is_quoted, by_operator=change.by_operator)
+    surge = applied_surge(change.after) if is_quoted else None
+    edit = edit_job(state, job, change.stops, shown, now_us, surge=surge, attributes=attributes)
+    edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
+    if change.by_operator:
+        limit_prices(job, edit.job, keeps_fare=change.waive_higher_fare)
+    plan = plan_after(state, edit.job, shown, now_us, anew=not edit.is_minor and points_of(job) != points_of(edit.job))
+    keep_promise(state, edit, plan, now_us)
+    return edit, plan
 
 
 def _quoted_edit(
@@ -162,9 +223,7 @@ def _quoted_edit(
     """
     change, shown = job.change, seen_by_client(state, job, seen)
     with checked_again(job_id=job.job_id):
-        check_edit(state, job, change.stops, now_us, is_quoted=True)
-        edit = edit_job(state, job, change.stops, shown, now_us, surge=applied_surge(change.after))
-    edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
+        edit, plan = _edited(state, job, change, shown, now_us)
     if (tariffs := state.rules_of(job).rates.get(job.kind)) is not None:
         fare = _quoted_price(job.fare, change.before.fare, change.after.fare)
         pay = _quoted_price(job.pay, change.before.pay, change.after.pay)
@@ -175,8 +234,8 @@ def _quoted_edit(
             text = "the courier's route is no longer the one that was priced: ask for a new price"
             raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
         set_prices(edit.job, fare, pay, change.after.surge)
-    plan = plan_after(state, edit.job, shown, now_us)
-    keep_promise(state, edit, plan, now_us)
+        if change.by_operator and plan is not None:  # a courier may have accepted the job since the quote
+            limit_prices(job, edit.job, keeps_fare=False)
     return edit, plan
 
 
@@ -269,7 +328,7 @@ def _draft_outcome(job: job_pb.Job, outcome: job_pb.JobChangeState, reason: str,
     return body.change
 
 
-def draft_edit(
+def _draft_edit(
     state: MarketState,
     edit: Edit,
     plan: Plan | None,
@@ -277,52 +336,56 @@ def draft_edit(
     reason: str,
     drafts: Drafts,
     fee: Postings | None = None,
-) -> events_pb.StopChanged:
-    """Draft the event that puts a changed job and its courier's ``plan`` into effect, and return it.
+) -> None:
+    """Draft the event that puts a changed job and its courier's ``plan`` into effect.
 
     First withdraw the job's open offers for this ``reason``. Unless the change is minor, also end its reservation,
-    with the postings ``fee``.
+    with the postings ``fee``. A job without a ``plan`` leaves its courier.
     """
-    changed = edit.job
+    job, changed = state.jobs[edit.job.job_id], edit.job
     event = events_pb.StopChanged(job=lifecycle.without_offer(changed))
     if plan is not None:
         event.plan.extend(plan.stops)
         announce_pickup(state, event.job, plan, seen_by_client(state, changed, seen))
+    elif job.state in lifecycle.HELD:
+        drafts.add(job_released=lifecycle.release(job, sentence(POSTPONED), job_pb.FAULT_NOBODY, POSTPONED))
+        forget_courier(event.job)
     elif changed.state in lifecycle.WAITING:
-        for offer in open_offers(state, state.jobs[changed.job_id].offer_id):
+        for offer in open_offers(state, job.offer_id):
             drafts.add(offer_answered=withdrawal(offer, reason))
     elif changed.state == lifecycle.SCHEDULED and not edit.is_minor:
         end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts, fee)
         event.job.ClearField("reservation")
-    return drafts.add(stop_changed=event).stop_changed
+    event = drafts.add(stop_changed=event).stop_changed
+    if plan is None and (wanted_us(job), job.goods) != (wanted_us(changed), changed.goods):
+        if state.queue_moment(changed) > drafts.now_us:
+            event.job.state = lifecycle.SCHEDULED
+            event.job.ClearField("queue_time")
+        else:
+            # The longest wait counts from now, also for a job that was in the queue.
+            drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
 
 
 # --- Obstacles
 
 
-def _obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> list[str]:
-    """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
+def _obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> dict[str, bool]:
+    """Return a sentence for each promise or limit that a change breaks, and whether it is only a delay."""
     changed = edit.job
     if plan is None:
         is_late_anyway = least_delay_us(state, state.jobs[changed.job_id], now_us) > 0
         late_us = 0 if edit.is_minor or is_late_anyway else least_delay_us(state, changed, now_us)
         text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
-        return [text] if late_us else []
-    # Limit postponement, because a courier who is already en route would have to wait idle.
-    latest_us = max(now_us, wanted_us(state.jobs[changed.job_id])) + span(state.policy.matching.lead_time)
-    if wanted_us(changed) > latest_us:
-        return [
-            f"your courier is en route, so the pickup can be at {moment_text(latest_us, state.time_zone)} at the latest"
-        ]
+        return {text: True} if late_us else {}
     if bars_vehicle(state, changed):
-        return ["a zone at a new stop does not allow the vehicle of your courier"]
+        return {"a zone at a new stop does not allow the vehicle of your courier": False}
     if lacks_route(state, changed):
-        return ["the vehicle of your courier has no route to a new stop"]
+        return {"the vehicle of your courier has no route to a new stop": False}
     # The client has asked for the longer ride, and the right door matters more to them than a few seconds.
     broken = (
         one for one in plan.broken if one.job_id != changed.job_id or not (edit.is_minor or one.constraint == "ride")
     )
-    return list(dict.fromkeys(_sentence(changed, one) for one in broken))
+    return {_sentence(changed, one): one.constraint in (*_DELAYS, "reserved") for one in broken}
 
 
 def _sentence(changed: job_pb.Job, broken: PlanViolation) -> str:

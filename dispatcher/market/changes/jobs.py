@@ -1,6 +1,6 @@
 """Compute a job with other stops: its trip, prices and promise, and the plan of its courier.
 
-A client's change and an operator's correction both use ``edit_job``.
+Changes and follow-ups both use ``edit_job``.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ from typing import Any, NamedTuple
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import last_handover
+from dispatcher.market.job_model.orders import attributes_of, with_attributes
 from dispatcher.market.job_model.promises import promised_us, trip_of
 from dispatcher.market.job_model.stops import (
     FIRST,
@@ -43,7 +44,17 @@ from dispatcher.market.travel.estimates import move_arrival
 from dispatcher.market.travel.roads import lacks_route, measured_leg, priced_profile
 from dispatcher.market.travel.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.money.cancellation import call_off_fee, rest_of_fee
-from dispatcher.money.prices import Surge, add_detour, append_line, applied_surge, changed_price, price_job, set_prices
+from dispatcher.money.prices import (
+    Surge,
+    add_detour,
+    append_line,
+    applied_surge,
+    changed_price,
+    price_job,
+    remove_detour,
+    set_prices,
+    surge_of,
+)
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
@@ -64,12 +75,21 @@ class Edit(NamedTuple):
     is_minor: bool
 
 
-def check_edit(state: MarketState, job: job_pb.Job, route: Sequence[job_pb.JobStop], now_us: int, **how: bool) -> None:
+def check_edit(
+    state: MarketState,
+    job: job_pb.Job,
+    route: Sequence[job_pb.JobStop],
+    now_us: int,
+    attributes: job_pb.JobAttributes | None = None,
+    **how: bool,
+) -> None:
     """Raise WrongState if ``route`` changes a stop that the courier has reached. Then ``check_job``, with ``how``."""
     present, handover = route_of(job), last_handover(job)
 
+    free = ("details", "loaded", "proof") if job.state == lifecycle.AT_PICKUP else ("details",)
+
     def keeps(index: int) -> bool:
-        return _terms(route[:LAST][index : index + 1], "details") == _terms([present[index]], "details")
+        return _terms(route[:LAST][index : index + 1], *free) == _terms([present[index]], *free)
 
     if handover and not how.get("by_operator") and not keeps(handover):
         text = "another courier takes over the job: keep the stop of the handover, as the first open one"
@@ -78,7 +98,7 @@ def check_edit(state: MarketState, job: job_pb.Job, route: Sequence[job_pb.JobSt
         if not keeps(index):
             which = f"a stop that this change moves or leaves out ({stop_text(stop)})" if index else "the pickup"
             raise WrongState("STOP_REACHED", f"the courier has already reached {which}", job_id=job.job_id)
-    changed = with_route(job, route)
+    changed = with_route(with_attributes(job, attributes) if attributes else job, route)
     if len(changed.stops) > len(job.stops):
         check_room_for_stops(changed)
     check_job(state, changed, now_us, before=job, **how)
@@ -92,6 +112,7 @@ def edit_job(
     now_us: int,
     *,
     surge: Surge | None = None,
+    attributes: job_pb.JobAttributes | None = None,
 ) -> Edit:
     """Return a copy of the job with a new ``route``, and with the trip, prices and promise that follow from it.
 
@@ -99,7 +120,7 @@ def edit_job(
     ``surge``: that of an earlier quote. Raises InvalidField for a trip that cannot be served or priced. For other
     rules, call ``check_edit`` first.
     """
-    changed = with_route(job, route)
+    changed = with_route(with_attributes(job, attributes) if attributes else job, route)
     surge = surge or _surge_after(state, job, changed, now_us)
     corrected = job.corrected_metres + _corrected_metres(state, job, changed)
     is_minor = corrected <= CORRECTION_M and surge.percent == applied_surge(job).percent
@@ -108,7 +129,7 @@ def edit_job(
     else:
         _price(state, job, changed, courier_position(state, job, seen), surge, now_us)
     move_arrival(state, job, changed, now_us)
-    if deadline_us(job) != deadline_us(changed) or wanted_us(job) != wanted_us(changed):
+    if deadline_us(job) != deadline_us(changed) or wanted_us(job) != wanted_us(changed) or job.goods != changed.goods:
         _set_promise(changed, promised_us(changed, state.rules_of(job)))
     _extend_promise(state, changed)
     return Edit(changed, is_minor)
@@ -133,7 +154,8 @@ def _leg(state: MarketState, job: job_pb.Job, start: Point, end: Point) -> tuple
 def _corrected_metres(state: MarketState, before: job_pb.Job, after: job_pb.Job) -> float:
     """Return how far a change moves places if it corrects only places and instructions, otherwise infinity."""
     old, new = route_of(before), route_of(after)
-    if _terms(old, "place", "details") != _terms(new, "place", "details"):
+    is_alike = attributes_of(before, "items", "reference") == attributes_of(after, "items", "reference")
+    if not is_alike or _terms(old, "place", "details") != _terms(new, "place", "details"):
         return inf
     # A route can be shorter than the straight line, because a router moves its ends to streets.
     return sum(
@@ -214,6 +236,16 @@ def _price(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point
     set_prices(changed, fare, pay, new.surge)
 
 
+def limit_prices(job: job_pb.Job, changed: job_pb.Job, *, keeps_fare: bool) -> None:
+    """Keep accepted pay unless the new pay is higher, in place. ``keeps_fare``: and the fare unless it falls."""
+    priced = copied(changed)
+    fare = cheaper(job.fare, priced.fare) if keeps_fare else priced.fare
+    keeps_pay = job.state in lifecycle.HELD and job.pay.total.minor_units >= priced.pay.total.minor_units
+    pay = job.pay if keeps_pay else priced.pay
+    keeps_surge = not priced.HasField("surge") and (surge_of(fare) or surge_of(pay))
+    set_prices(changed, fare, pay, job.surge if keeps_surge else priced.surge)
+
+
 def _detour(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point) -> tuple[int, int]:
     """Return the metres and seconds that a moved pickup adds to the route of the courier, who is ``here``.
 
@@ -266,19 +298,35 @@ def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 # --- The courier
 
 
-def plan_after(state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int) -> Plan | None:
-    """Return the plan of the job's courier after a client's change, or None without a courier."""
+def released_if_postponed(state: MarketState, job: job_pb.Job, pickup: job_pb.JobStop, now_us: int) -> job_pb.Job:
+    """Return the job without its courier if they would wait idle for the new ``pickup``, and else the job itself."""
+    latest_us = max(now_us, wanted_us(job)) + span(state.policy.matching.lead_time)
+    if job.state not in (lifecycle.ASSIGNED, lifecycle.AT_PICKUP) or micros(pickup.after) <= latest_us:
+        return job
+    released = copied(job)
+    released.state = lifecycle.QUEUED
+    for name in ("courier_id", "offer_id", "assign_time", "announced_pickup_time", "reservation"):
+        released.ClearField(name)
+    released.stops[FIRST].ClearField("arrive_time")
+    remove_detour(released)
+    return released
+
+
+def plan_after(
+    state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int, *, anew: bool = False
+) -> Plan | None:
+    """Return the plan of the job's courier after a change, or None without one. ``anew``: see ``changed_plan``."""
     if changed.state not in lifecycle.HELD:
         return None
     asked = copied(changed)
     if deadline_us(asked) == NEVER:
         asked.ClearField("promise_time")  # the old promise does not limit the new trip
     moved = state.position_delta(changed.courier_id, seen)
-    return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us)
+    return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us, anew=anew)
 
 
 def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> None:
-    """Move the market's own promise so that the job can keep it after a client's change."""
+    """Move the market's own promise so that the job can keep it after a change."""
     job = edit.job
     if plan is not None and not edit.is_minor:
         _extend_promise(state, job, -(-expected_us(job, LAST, plan.stops) // PROMISE_STEP_US) * PROMISE_STEP_US)

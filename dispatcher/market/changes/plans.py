@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 import numpy as np
 
-from dispatcher.market.job_model.stops import key_of, keys_of
+from dispatcher.market.job_model.stops import key_of, keys_of, stop_of
 from dispatcher.market.rounds.plan_checks import Plan, PlanProblem, PlanViolation
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -23,24 +24,32 @@ TOLERANCE = 0.5
 Broken = tuple[str, str]
 
 
-def changed_plan(state: MarketState, before: job_pb.Job, job: job_pb.Job, moved: PositionDelta, now_us: int) -> Plan:
+def changed_plan(
+    state: MarketState, before: job_pb.Job, job: job_pb.Job, moved: PositionDelta, now_us: int, *, anew: bool
+) -> Plan:
     """Return the best plan of the courier who holds a job, with the violations that a change causes or worsens.
 
     ``before``, ``job``: the job without and with the change. Stops keep their order if that breaks nothing. Otherwise
     the stops of the job can come earlier or later between those of other jobs, which never change places with each
     other. The job's own promises are broken last, so its client sees the violations that the change causes to others.
+    ``anew``: look for a faster order even if the present one breaks nothing, because the job has other places.
     """
     courier = state.couriers[job.courier_id]
     stops = [key_of(stop) for stop in courier.plan]
     known = _amounts(PlanProblem.holding(state, before, stops, moved, now_us).plan().broken)
     others = [stop for stop in stops if stop.job_id != job.job_id]
     own = keys_of(job)
-    return PlanProblem.holding(state, job, [*others, *own], moved, now_us).best(
-        orders(len(others), (len(own),), Insertion.INSERT, 0),
-        lambda checked: _worse(checked, known),
-        _usual_order(courier, job.job_id, len(others), len(own)),
-        job.job_id,
-    )
+    tried = orders(len(others), (len(own),), Insertion.INSERT, 0)
+    usual = _usual_order(courier, job.job_id, len(others), len(own))
+    problem = PlanProblem.holding(state, job, [*others, *own], moved, now_us)
+    judge = partial(_worse, before=known)
+    if anew and others:
+        first = stop_of(job if stops[0].job_id == job.job_id else state.jobs[stops[0].job_id], stops[0].stop_id)
+        # A courier who is at a stop serves it first.
+        free = tried[tried[:, 0] == usual[0]] if first.HasField("arrive_time") else tried
+        if not (fastest := problem.best(np.vstack([usual, free]), judge)).broken:
+            return fastest
+    return problem.best(tried, judge, usual, job.job_id)
 
 
 def _usual_order(courier: courier_pb.Courier, job_id: str, others: int, own: int) -> Ints:

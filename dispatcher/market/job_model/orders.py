@@ -1,11 +1,26 @@
-"""Turn what a client orders into a job with one list of stops.
+"""Turn what a client orders into a job with one list of stops, and back.
 
 A JobSpec gives the first and the last stop fields of their own, such as ``pickup`` and ``dropoff_after``.
 """
 
 from __future__ import annotations
 
-from dispatcher.market.job_model.stops import BETWEEN, DROPOFF, DROPOFF_ID, FIRST, LAST, PICKUP, PICKUP_ID, ordered
+from typing import Any
+
+from dispatcher.core.messages import copied
+from dispatcher.market.job_model.stops import (
+    BETWEEN,
+    DROPOFF,
+    DROPOFF_ID,
+    FIRST,
+    LAST,
+    PICKUP,
+    PICKUP_ID,
+    dropoff_of,
+    latest_attempt,
+    ordered,
+    route_of,
+)
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -48,6 +63,49 @@ def fill_order(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
     if not first.loaded.ByteSize():
         first.loaded.CopyFrom(ONE_PERSON if spec.kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL)
     return job
+
+
+def ordered_stops(job: job_pb.Job) -> list[job_pb.JobStop]:
+    """Return the latest attempt at each stop that the client has ordered. A return or a handover is not among them."""
+    return [
+        *(latest_attempt(job, stop) for stop in route_of(job) if stop.purpose in (PICKUP, BETWEEN)),
+        dropoff_of(job),
+    ]
+
+
+def order_of(job: job_pb.Job) -> job_pb.JobSpec:
+    """Return the order of a job as it is now. This is the inverse of ``fill_order``."""
+    first, *between, last = stops = ordered_stops(job)
+    content = job_pb.JobContent(
+        pickup=ordered(first).get("details"), dropoff=ordered(last).get("details"), items=job.items
+    )
+    return job_pb.JobSpec(
+        kind=job.kind,
+        vendor_id=job.vendor_id,
+        stops=[job_pb.Stop(**ordered(stop)) for stop in between],
+        hard_pickup_window=first.hard_window,
+        hard_dropoff_window=last.hard_window,
+        needs_pickup_code=first.proof == job_pb.PROOF_KIND_CODE,
+        proof=last.proof,
+        collect_minor_units=last.collect_minor_units,
+        content=content if content.ListFields() else None,
+        **attributes_of(job, "items"),
+        **{field: ordered(stops[index]).get(name) for field, (index, name) in _OF_STOPS.items()},
+    )
+
+
+def attributes_of(job: job_pb.Job | job_pb.JobAttributes, *without: str) -> dict[str, Any]:
+    """Return the fields of JobAttributes, by name."""
+    return {name: getattr(job, name) for name in job_pb.JobAttributes.DESCRIPTOR.fields_by_name if name not in without}
+
+
+def with_attributes(job: job_pb.Job, attributes: job_pb.JobAttributes) -> job_pb.Job:
+    """Return a copy of a job with other attributes."""
+    changed = copied(job)
+    for name in attributes_of(job):
+        changed.ClearField(name)
+    changed.MergeFrom(job_pb.Job(**attributes_of(attributes)))
+    return changed
 
 
 def field_of(index: int, name: str) -> str:

@@ -22,7 +22,7 @@ from dispatcher.market.reservations.decide import end_with_terms, is_late, late_
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.shared.client_limits import check_open_jobs, check_open_quotes, within_free_cancellations
-from dispatcher.market.shared.job_checks import check_job, checked_again, job_of_client
+from dispatcher.market.shared.job_checks import check_job, checked_again, goods_of, job_of_client
 from dispatcher.market.shared.reservations import OPEN, next_look_us
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -258,7 +258,7 @@ def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: in
     policy = state.policy
     fill_order(job, spec)
     if spec.kind == types_pb.JOB_KIND_DELIVERY:
-        job.goods = _goods(state, job.client_id, spec)
+        job.goods = goods_of(state, job.client_id, spec)
     check_job(state, job, now_us)
     fill_trip(state, job, max(now_us, wanted_us(job)))
     start = job.stops[FIRST].place.position
@@ -272,14 +272,6 @@ def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: in
         reprice(job, state.plugins.pricing, _pricing_problem(state, job, surge.percent, now_us))
     fill_estimates(state, job, now_us)
     estimate_arrival(state, job, now_us)
-
-
-def _goods(state: MarketState, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods:
-    """Return what a delivery carries: by its order, its client or the policy."""
-    profile, policy = state.profiles.get(client_id), state.policy
-    goods = spec.goods or (profile and profile.goods) or policy.jobs.goods
-    has_tours = policy.matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
-    return types_pb.GOODS_EXPRESS if goods == types_pb.GOODS_PARCEL and not has_tours else goods
 
 
 def _pricing_problem(state: MarketState, job: job_pb.Job, surge_percent: int, now_us: int) -> PricingProblem:

@@ -16,7 +16,6 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, next_state, release
 from dispatcher.market.job_model.stops import FIRST, key_of, point_of
 from dispatcher.market.jobs.decide import place_again
-from dispatcher.market.operations.decide import about_job, record_for_asked
 from dispatcher.market.reservations.steps import reserve_by_hand, take_reservation
 from dispatcher.market.rounds.offers import (
     accept,
@@ -24,10 +23,18 @@ from dispatcher.market.rounds.offers import (
     fill_reserved_pickup,
     fill_tour,
     open_offers,
+    record_for_asked,
     withdrawal,
 )
 from dispatcher.market.rounds.plan_checks import CAPACITY, Plan, PlanProblem, most_jobs, plan_with
-from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, OPERATOR_DECIDED, record, required
+from dispatcher.market.shared.interventions import (
+    AGREED_WITH_OPERATOR,
+    BY_OPERATOR,
+    OPERATOR_DECIDED,
+    about_job,
+    record,
+    required,
+)
 from dispatcher.market.shared.job_checks import ended_job
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.drafts import Drafts

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import DAY_US, micros
@@ -12,11 +10,10 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, next_state
 from dispatcher.market.jobs.decide import draft_cancellation, draft_failure
 from dispatcher.market.operations.apply import CORRECTABLE_US
-from dispatcher.market.rounds.offers import open_offers
+from dispatcher.market.rounds.offers import record_for_asked
 from dispatcher.market.shared.client_limits import limits_holder
-from dispatcher.market.shared.interventions import OPERATOR_DECIDED, ByOperator, record, required
+from dispatcher.market.shared.interventions import OPERATOR_DECIDED, about_job, record, required
 from dispatcher.market.shared.job_checks import check_at_most, ended_job
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
@@ -34,35 +31,6 @@ from gig.v1.operations_service_pb2 import (
     SetClientLimitsRequest,
 )
 from gig.v1.types_pb2 import Reason
-
-# --- Records of interventions
-
-
-def record_for_asked(
-    state: MarketState,
-    drafts: Drafts,
-    kind: pb.InterventionKind,
-    request: ByOperator,
-    job: job_pb.Job,
-    besides: str,
-    **about: Any,
-) -> None:
-    """Draft a record for each courier who has an open offer or a reservation of a job.
-
-    Records are separate, so that no courier learns another's id. ``besides``: a courier who already has a record.
-    """
-    asked = [offer.courier_id for offer in open_offers(state, job.offer_id)]
-    if job.state == lifecycle.SCHEDULED:
-        asked.append(job.reservation.courier_id)
-    for courier_id in asked:
-        if courier_id not in ("", besides):
-            record(drafts, kind, request, job_ids=[job.job_id], courier_id=courier_id, **about)
-
-
-def about_job(job: job_pb.Job) -> dict[str, Any]:
-    """Return the fields of a record about a job, its client and its courier."""
-    return {"job_ids": [job.job_id], "client_id": job.client_id, "courier_id": job.courier_id}
-
 
 # --- Cancellations and notices
 

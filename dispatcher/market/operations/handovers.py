@@ -29,11 +29,10 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.jobs.progress import job_floor
 from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
-from dispatcher.market.operations.decide import about_job
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.payments.odometer import Odometer
 from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, record, required
+from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, about_job, record, required
 from dispatcher.market.shared.job_checks import about_field, check_room_for_stops
 from dispatcher.market.state.changes import drop_change, forget_courier
 from dispatcher.market.state.market import MarketState

@@ -24,9 +24,8 @@ from dispatcher.market.jobs.progress import (
 )
 from dispatcher.market.jobs.reports import COMPLETED, FAILED, GIVING_UP, adds_to, part_in, stop_report, with_skipped
 from dispatcher.market.jobs.resumption import can_return, return_job
-from dispatcher.market.operations.decide import about_job
 from dispatcher.market.operations.late_reports import accept, end_if_delivered, first_reporter
-from dispatcher.market.shared.interventions import check_reason, record
+from dispatcher.market.shared.interventions import about_job, check_reason, record
 from dispatcher.market.shared.job_checks import check_at_most, ended_job
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from itertools import compress, pairwise
+from typing import Any
 
 import numpy as np
 
@@ -17,6 +18,7 @@ from dispatcher.market.job_model.schedule import schedule
 from dispatcher.market.job_model.stops import FIRST, is_expected, keys_of, plan_stop
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.shared.interventions import ByOperator, record
 from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -34,6 +36,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.transparency_service_pb2 import InterventionKind
 from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
 from matching.problem import MISSING
@@ -304,3 +307,24 @@ def accept(
         fill_accepted_times(answer, state, offer, now_us)
     leave_zone_queues(state, offer.courier_id, "took a job", drafts)
     return answer
+
+
+def record_for_asked(
+    state: MarketState,
+    drafts: Drafts,
+    kind: InterventionKind,
+    request: ByOperator,
+    job: job_pb.Job,
+    besides: str,
+    **about: Any,
+) -> None:
+    """Draft a record for each courier who has an open offer or a reservation of a job.
+
+    Records are separate, so that no courier learns another's id. ``besides``: a courier who already has a record.
+    """
+    asked = [offer.courier_id for offer in open_offers(state, job.offer_id)]
+    if job.state == lifecycle.SCHEDULED:
+        asked.append(job.reservation.courier_id)
+    for courier_id in asked:
+        if courier_id not in ("", besides):
+            record(drafts, kind, request, job_ids=[job.job_id], courier_id=courier_id, **about)

@@ -8,6 +8,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.languages.reasons import sentence
 from dispatcher.market.state.drafts import Drafts
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import InterveneRequest
@@ -61,3 +62,8 @@ def record(
     )
     event.operator_acted.decision_id = drafts.new_id("intervention", event)
     return event.operator_acted.decision_id
+
+
+def about_job(job: job_pb.Job) -> dict[str, Any]:
+    """Return the fields of a record about a job, its client and its courier."""
+    return {"job_ids": [job.job_id], "client_id": job.client_id, "courier_id": job.courier_id}

@@ -34,6 +34,7 @@ from dispatcher.market.travel.roads import check_streets
 from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
 # Treat a requested pickup time up to this far in the past as "now".
@@ -117,6 +118,14 @@ def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
 
 
 # --- Which jobs the market accepts
+
+
+def goods_of(state: MarketState, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods:
+    """Return what a delivery carries: by its order, its client or the policy."""
+    profile, policy = state.profiles.get(client_id), state.policy
+    goods = spec.goods or (profile and profile.goods) or policy.jobs.goods
+    has_tours = policy.matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
+    return types_pb.GOODS_EXPRESS if goods == types_pb.GOODS_PARCEL and not has_tours else goods
 
 
 def check_job(

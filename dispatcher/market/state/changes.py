@@ -1,4 +1,4 @@
-"""The state of a client's change of a job, which is part of the job's record."""
+"""The state of a change of a job, which is part of the job's record."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ WITHDRAWN = job_pb.JOB_CHANGE_STATE_WITHDRAWN
 def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState, reason: str = "") -> None:
     """Set a final state, in place. Drop the stops and plan, but keep the terms before and after."""
     change.state, change.reason = state, reason
-    for name in ("stops", "plan"):
+    for name in ("stops", "attributes", "plan"):
         change.ClearField(name)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta, tzinfo
 from itertools import islice
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 from rich.table import Column, Table
@@ -32,13 +32,13 @@ from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import ReportReadyRequest
+from gig.v1.job_service_pb2 import ChangeJobRequest, MovedStop, QuoteChangeRequest, ReportReadyRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding, orders
 from services.cli.operate.finding import place_of, sentences_about
-from services.cli.operate.interventions import Batch, for_jobs
+from services.cli.operate.interventions import Batch, Preview, Reason, for_jobs
 from services.cli.output import print_table
 from services.client import InvalidRequest, NotFound, WrongState
 
@@ -325,26 +325,38 @@ def retry(batch: Batch, delay: Delay = 0) -> None:
 
 
 @job_app.command("change-stop")
-@for_jobs
+@with_server
 def change_stop(
-    batch: Batch,
+    job_id: JobId,
+    server: RunningServer,
+    reason: Reason,
     pickup: Place = "",
     stop: Place = "",
     dropoff: Place = "",
     number: Number = 1,
     label: Label = "",
     accept_late: AcceptLate = False,
+    waive: Annotated[bool, typer.Option("--waive-higher-fare", help="Do not raise the fare.")] = False,
+    preview: Preview = False,
 ) -> None:
-    """Correct the place of a stop. The fare never rises. A failed stop gets a second attempt at the new place."""
+    """Move a stop, and price the job again. A failed stop gets a second attempt at the new place."""
     options = {"--pickup": (pickup, PICKUP_ID), "--stop": (stop, number), "--dropoff": (dropoff, 0)}
     given = [(option, text, stop_id) for option, (text, stop_id) in options.items() if text]
     if len(given) != 1:
         fail("set one of --pickup, --stop and --dropoff", USAGE)
     option, text, stop_id = given[0]
-    change = operations_pb.StopChange(
-        stop_id=stop_id, dropoff=bool(dropoff), place=place_of(text, option, label), accept_late=accept_late
+    place = place_of(text, option, label)
+    with server.client(changes=True) as caller:
+        job = caller.job(finding.job_id_of(caller, job_id))
+        moved = MovedStop(stop_id=stop_id or dropoff_of(job).stop_id, place=place)
+        about: dict[str, Any] = {"client_id": job.client_id, "job_id": job.job_id}
+        change = caller.call(QuoteChangeRequest(**about, moved_stop=moved, waive_higher_fare=waive)).change
+        if not preview:
+            caller.call(ChangeJobRequest(**about, change_id=change.change_id, reason=reason, accept_late=accept_late))
+    fare, pay = (
+        money.text(one.total.minor_units, one.total.currency_code) for one in (change.after.fare, change.after.pay)
     )
-    batch.intervene(transparency_pb.INTERVENTION_KIND_CHANGE_STOP, change=change)
+    typer.echo("\n".join([f"{job.job_id}: fare {fare}, pay {pay}", *change.obstacles, *change.delays]))
 
 
 @job_app.command()

@@ -8,7 +8,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.courier_service_pb2 import AnswerChangeRequest
+from gig.v1.events_pb2 import Event
 from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
+from gig.v1.types_pb2 import Place
 from tests.support.kit import Bench, Phone, place_at
 
 FIRST, ELSEWHERE, FAR = (40.753, -73.985), (40.77, -73.96), (40.85, -73.90)
@@ -53,6 +55,32 @@ def answer(
     sent = courier_pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=value, reason=reason)
     bench.do(Command(AnswerChangeRequest(courier_id="bo", answer=sent), live=Phone(seen)))
     return bench.job(change.job_id)
+
+
+def operator_edits(
+    bench: Bench,
+    job_id: str = "job",
+    *,
+    accept_late: bool = False,
+    live: Phone | None = None,
+    reason: str = "wrong house number",
+    **fields: object,
+) -> list[Event]:
+    """Quote and make a change as an operator, and return the events of the second call."""
+    about = {"client_id": bench.job(job_id).client_id, "job_id": job_id}
+    caller = {"role": "operator", "caller_id": "olu", "live": live or Phone()}
+    bench.do(Command(QuoteChangeRequest(**about, **fields), **caller))
+    change_id = bench.job(job_id).change.change_id
+    return bench.do(
+        Command(ChangeJobRequest(**about, change_id=change_id, accept_late=accept_late, reason=reason), **caller)
+    )
+
+
+def move_stop(bench: Bench, stop_id: int, place: Place, job_id: str = "job", **more: object) -> list[Event]:
+    """Move a stop as an operator who waives a higher fare."""
+    return operator_edits(
+        bench, job_id, moved_stop={"stop_id": stop_id, "place": place}, waive_higher_fare=True, **more
+    )
 
 
 def riding(**spec: object) -> Bench:

@@ -11,12 +11,14 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market.job_model.cash import cash_due
+from dispatcher.market.job_model.orders import order_of
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, open_stops, route_of, stop_of, stop_text
 from gig.v1 import job_pb2
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
 from tests.support.accounts import totals
 from tests.support.kit import HERE, Bench, LatLng, Phone, intervention, north, place_at, stop
+from tests.support.market.changes import move_stop, operator_edits
 from tests.support.market.operations import BY
 
 CASH, CONTACT = 3500, job_pb2.StopDetails(phone="0171 123")
@@ -72,8 +74,7 @@ def try_elsewhere(delivery: Delivery) -> None:
 
 
 def correct_the_dropoff(delivery: Delivery) -> None:
-    change = {"stop_id": DROPOFF_ID, "place": place_at(RIGHT_DOOR), "accept_late": True}
-    delivery.bench.do(intervention("change_stop", "job", change=change, live=delivery.phone(), **BY))
+    move_stop(delivery.bench, DROPOFF_ID, place_at(RIGHT_DOOR), accept_late=True, live=delivery.phone())
 
 
 @pytest.mark.parametrize("correct", [try_elsewhere, correct_the_dropoff])
@@ -236,7 +237,9 @@ def test_a_correction_finds_the_dropoff_of_an_upgraded_job_whose_follow_up_has_i
     dropoff.stop_id, last.first_attempt_id = 1, last.first_attempt_id and 1
     last.stop_id = changed.stop_id = changed.plan[0].stop_id = DROPOFF_ID
     bench = Bench.after(log)
-    bench.do(intervention("change_stop", "job", change={"dropoff": True, "place": place_at(RIGHT_DOOR)}, **BY))
+    spec = order_of(bench.job())
+    spec.dropoff.CopyFrom(place_at(RIGHT_DOOR))
+    operator_edits(bench, spec=spec)
     assert [(one.first_attempt_id, one.place) for one in open_stops(bench.job())] == [(1, place_at(RIGHT_DOOR))]
 
 

@@ -18,9 +18,8 @@ from dispatcher.money.prices import WAITING
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from tests.sizes import costly
-from tests.support.kit import HERE, Bench, intervention, north, place_at, stop
-from tests.support.market.changes import accept, answer, dropoff, quote, riding, state_of
-from tests.support.market.operations import BY
+from tests.support.kit import HERE, Bench, north, place_at, stop
+from tests.support.market.changes import accept, answer, dropoff, move_stop, quote, riding, state_of
 from tests.support.zones import collection, square
 
 METRES = st.integers(300, 12_000)
@@ -64,11 +63,7 @@ def by_client(bench: Bench, stop_id: int, at: tuple[float, float]) -> tuple[int,
 
 
 def by_operator(bench: Bench, stop_id: int, at: tuple[float, float]) -> tuple[int, int]:
-    bench.do(
-        intervention(
-            "change_stop", "job", change={"stop_id": stop_id, "place": place_at(at), "accept_late": True}, **BY
-        )
-    )
+    move_stop(bench, stop_id, place_at(at), accept_late=True)
     return amounts(bench)
 
 

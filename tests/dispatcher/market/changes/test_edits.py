@@ -15,7 +15,17 @@ from gig.v1 import job_service_pb2 as pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from tests.support.kit import START, Bench, intervention, north, place_at, spec, stop
 from tests.support.logs import violations
-from tests.support.market.changes import ELSEWHERE, accept, answer, dropoff, orders_of, quote, riding, state_of
+from tests.support.market.changes import (
+    ELSEWHERE,
+    accept,
+    answer,
+    dropoff,
+    move_stop,
+    orders_of,
+    quote,
+    riding,
+    state_of,
+)
 from tests.support.market.operations import AGREED, BY, to
 
 DOOR = job_pb2.StopDetails(contact_reference="call-1", instructions="Third floor")
@@ -59,9 +69,7 @@ def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int, by_operator:
     code, expected = bench.code(number), orders_of(before)
     expected[number].place.position.CopyFrom(place.position)
     if by_operator:
-        bench.do(
-            intervention("change_stop", "job", change={"stop_id": before.stops[number].stop_id, "place": place}, **BY)
-        )
+        move_stop(bench, before.stops[number].stop_id, place)
     job = bench.job() if by_operator else edit(bench, number, place=place)
     assert (orders_of(job), job.fare, job.pay) == (expected, before.fare, before.pay)
     assert bench.code(number) == code

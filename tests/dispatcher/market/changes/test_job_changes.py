@@ -24,7 +24,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 from matching.solve.round import solve
-from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at, stop
+from tests.support.kit import HERE, THERE, Bench, Phone, place_at, stop
 from tests.support.logs import violations
 from tests.support.market.changes import (
     ACCEPT,
@@ -36,6 +36,7 @@ from tests.support.market.changes import (
     accept,
     answer,
     dropoff,
+    move_stop,
     quote,
     riding,
     state_of,
@@ -250,16 +251,10 @@ def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
     if end == "completed":
         bench.progress("COMPLETED")
     else:
-        by = {"operator_id": "olu", "reason": "wrong house number"}
-        bench.do(
-            intervention(
-                "change_stop",
-                "job",
-                change={"stop_id": DROPOFF_ID, "place": place_at(NEXT_DOOR), "accept_late": True},
-                **by,
-            )
-        )
-    assert state_of(bench.job()) == "WITHDRAWN"
+        move_stop(bench, DROPOFF_ID, place_at(NEXT_DOOR), accept_late=True)
+    answered = [event.change_answered.change for event in bench.log if event.HasField("change_answered")]
+    ended = answered[0] if end == "operator" else bench.job().change
+    assert (ended.change_id, ended.state) == (change.change_id, job_pb2.JOB_CHANGE_STATE_WITHDRAWN)
     with pytest.raises(DispatchError):
         answer(bench, change)
 

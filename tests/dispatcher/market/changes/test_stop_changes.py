@@ -1,4 +1,4 @@
-"""An operator corrects a place. The client never pays more for it, and the courier never earns less."""
+"""An operator corrects a place, and waives a higher fare. The courier never earns less than they accepted."""
 
 from __future__ import annotations
 
@@ -10,20 +10,16 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.money.ledger_check import check_ledger
-from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at
+from tests.support.kit import HERE, THERE, Bench, Phone, place_at
 from tests.support.logs import violations
+from tests.support.market.changes import move_stop
 
 FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)
 
 
 def move(bench: Bench, place: tuple[float, float], stop: int = DROPOFF_ID, **more: object) -> list:
-    reason = {"operator_id": "olu", "reason": "wrong house number"}
     live = Phone(more.pop("seen", None))
-    return bench.do(
-        intervention(
-            "change_stop", "job", change={"stop_id": stop, "place": place_at(place), **more}, live=live, **reason
-        )
-    )
+    return move_stop(bench, stop, place_at(place), live=live, **more)
 
 
 def amounts(bench: Bench) -> tuple[int, int]:
@@ -42,9 +38,9 @@ def test_a_longer_way_raises_the_pay_and_not_the_fare() -> None:
     assert bench.job().trip_distance_metres > metres
 
 
-def test_a_shorter_way_lowers_the_fare_and_not_the_pay() -> None:
+def test_a_shorter_way_lowers_the_fare_and_not_the_accepted_pay() -> None:
     bench = Bench()
-    bench.place(dropoff=FARTHER)
+    bench.assign()
     fare, pay = amounts(bench)
     move(bench, NEARER)
     assert amounts(bench)[0] < fare
@@ -88,7 +84,7 @@ def test_a_stop_that_the_courier_has_reached_stays(steps, stop) -> None:
     bench.assign()
     for step in steps:
         bench.progress(step)
-    with pytest.raises(WrongState, match="you cannot change"):
+    with pytest.raises(WrongState, match="already reached|only jobs that are in progress"):
         move(bench, FARTHER, stop)
 
 
@@ -107,7 +103,7 @@ def test_a_drop_off_after_the_promised_time_needs_acceptance() -> None:
 def test_a_place_that_cannot_be_reached_is_refused_by_the_name_of_its_field() -> None:
     bench = Bench()
     bench.place()
-    with pytest.raises(InvalidField, match=r"change\.place\.position"):
+    with pytest.raises(InvalidField, match=r"moved_stop\.place\.position"):
         move(bench, (-40.0, 100.0))
 
 

@@ -107,8 +107,7 @@ class DoorRules(RushRules):
     def _operator_corrects(self, job: job_pb2.Job, chance: Random) -> None:
         """Correct any stop. The courier then goes to the new place, and the fare does not rise."""
         chosen, place = chance.choice(job.stops[1:]), place_at(near(chance))
-        change = {"stop_id": chosen.stop_id, "place": place, "accept_late": True}
-        if self._try(intervention("change_stop", job.job_id, change=change, **BY_OPERATOR)):
+        if self.operator_moves(job.job_id, chosen.stop_id, place):
             self.reached[f"{'failed stop' if chosen.state == FAILED else stop_text(chosen)} corrected"] += 1
             after = self.bench.job(job.job_id)
             assert place.position in [one.place.position for one in open_stops(after)]

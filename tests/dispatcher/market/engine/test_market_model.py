@@ -242,21 +242,14 @@ class MarketModel(DoorRules, SeriesRules):
 
     @rule(job=jobs, stop=st.sampled_from([PICKUP_ID, DROPOFF_ID, 1]), place=NEAR, accept_late=st.booleans())
     def operator_changes_stop(self, job, stop, place, accept_late):
-        """Correct a place. The fare never rises by it, and the pay never falls."""
+        """Correct a place. The fare never rises by it, and accepted pay never falls."""
         before = queries.jobs(self.bench.market).get(job)
         amounts = None if before is None else (before.fare.total.minor_units, before.pay.total.minor_units)
-        self._try(
-            intervention(
-                "change_stop",
-                job,
-                change={"stop_id": stop, "place": place_at(place), "accept_late": accept_late},
-                **BY_OPERATOR,
-            )
-        )
+        self.operator_moves(job, stop, place_at(place), accept_late=accept_late)
         if amounts is not None:
             after = queries.job(self.bench.market, job)
             assert after.fare.total.minor_units <= amounts[0]
-            assert after.pay.total.minor_units >= amounts[1]
+            assert after.pay.total.minor_units >= amounts[1] or not after.courier_id
 
     @rule(courier=COURIERS)
     def operator_ends_shift(self, courier):

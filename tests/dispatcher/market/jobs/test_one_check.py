@@ -16,8 +16,18 @@ from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
 from gig.v1.operations_service_pb2 import PauseIntakeRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
 from gig.v1.series_pb2 import CreateSeriesRequest
-from tests.support.kit import Bench, intervention, north, place_at, spec, stop
-from tests.support.market.changes import ELSEWHERE, NEXT_DOOR, accept, answer, dropoff, quote, riding, state_of
+from tests.support.kit import Bench, north, place_at, spec, stop
+from tests.support.market.changes import (
+    ELSEWHERE,
+    NEXT_DOOR,
+    accept,
+    answer,
+    dropoff,
+    move_stop,
+    quote,
+    riding,
+    state_of,
+)
 from tests.support.zones import collection, square
 
 INSIDE, OUTSIDE = north(3000), north(1500)
@@ -80,7 +90,7 @@ def correcting(bench, wanted, rule) -> None:
     wrong.place.CopyFrom(place_at(OUTSIDE))
     bench.place(stops=[wrong])
     rule()
-    bench.do(intervention("change_stop", "job", change={"stop_id": 1, "place": wanted.place}, **BY))
+    move_stop(bench, 1, wanted.place)
 
 
 # With the field that an error names. A request that only accepts a quote has none.
@@ -91,7 +101,7 @@ CALLS: dict[Call, str | None] = {
     quoting_a_change: "stops.stops[0].place.position",
     accepting_a_change: None,
     answering_a_change: None,
-    correcting: "change.place.position",
+    correcting: "moved_stop.place.position",
 }
 
 

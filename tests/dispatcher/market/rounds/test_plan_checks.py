@@ -17,8 +17,9 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
 from matching.solve.round import solve
-from tests.support.kit import Bench, intervention, place_at, stop
+from tests.support.kit import Bench, place_at, stop
 from tests.support.logs import violations
+from tests.support.market.changes import move_stop
 from tests.support.market.offers import sharing
 from tests.support.market.plans import at, holding, reserving
 from tests.support.zones import collection, square
@@ -44,7 +45,7 @@ def stop_sharing(bench: Bench) -> None:
 
 def move_pickup(bench: Bench) -> None:
     place = place_at(at(10))
-    bench.do(intervention("change_stop", "a", change={"stop_id": PICKUP_ID, "place": place}, **BY_OPERATOR))
+    move_stop(bench, PICKUP_ID, place, "a")
 
 
 def come_back_by_bicycle(bench: Bench) -> None:

@@ -30,7 +30,7 @@ from services.calls.caller import CLIENT
 from services.worker.host.responses import Recipient, finish
 from tests.sizes import costly
 from tests.support.kit import THERE, Bench, LatLng, Phone, intervention, north, place_at
-from tests.support.market.changes import accept, answer, dropoff, quote
+from tests.support.market.changes import accept, answer, dropoff, move_stop, quote
 from tests.support.market.operations import AGREED, BY
 from tests.support.market.operations import to as assignment
 from tests.support.phones import PhoneBench
@@ -74,16 +74,7 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
         seen, place = commands.SeenAt(*home, bench.now), place_at(pickup)
         place.label = f"door {number}"
         if who == "operator":
-            by = {"operator_id": "olu", "reason": "wrong address"}
-            bench.do(
-                intervention(
-                    "change_stop",
-                    "job",
-                    change={"stop_id": PICKUP_ID, "place": place, "accept_late": True},
-                    live=Phone(seen),
-                    **by,
-                )
-            )
+            move_stop(bench, PICKUP_ID, place, accept_late=True, live=Phone(seen))
         else:
             to = latest_s and dropoff(THERE, before=timestamp(bench.now + latest_s * SECOND))
             change = quote(bench, to=to, pickup=pb.Pickup(place=place), seen=seen)

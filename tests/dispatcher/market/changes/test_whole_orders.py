@@ -1,0 +1,162 @@
+"""A shop or an operator sends the whole order as it should be, and only what differs changes."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import DAY_US, timestamp
+from dispatcher.market import Market, queries
+from dispatcher.market.job_model.orders import fill_order, order_of
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2, types_pb2
+from gig.v1.job_service_pb2 import QuoteChangeRequest
+from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_EDIT_JOB
+from tests.support.kit import HERE, THERE, Bench, intervention, place_at
+from tests.support.logs import violations
+from tests.support.market.changes import ELSEWHERE, FAR, FIRST, accept, answer, operator_edits, quote, state_of
+
+CODE = job_pb2.PROOF_KIND_CODE
+LATER = {"seconds": 2_000_000_000}
+EDITS = [
+    {"collect_minor_units": 500},
+    {"pays_cash": True},
+    {"content": {"dropoff": {"contact_name": "Eve"}, "items": [{"title": "Bread"}]}},
+    {"load": {"parcels": 2}},
+    {"proof": job_pb2.PROOF_KIND_PHOTO},
+    {"needs_pickup_code": True},
+    {"goods": types_pb2.GOODS_EXPRESS},
+    {"reference": "A-2"},
+    {"dropoff": place_at(ELSEWHERE)},
+    {"stops": [{"place": place_at(ELSEWHERE), "proof": CODE}]},
+]
+
+
+def assigned() -> Bench:
+    rules = policy.load("plain")
+    rules.payments.most_cash_minor_units = 100_000
+    bench = Bench(rules)
+    bench.online()
+    bench.place(
+        kind=types_pb2.JOB_KIND_DELIVERY, stops=[{"place": place_at(FIRST), "proof": CODE}], collect_minor_units=900
+    )
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    return bench
+
+
+def order(bench: Bench, **fields: object) -> job_pb2.JobSpec:
+    present = {field.name: value for field, value in order_of(bench.job()).ListFields()}
+    return job_pb2.JobSpec(**present | fields)
+
+
+def check_log(bench: Bench) -> None:
+    assert (violations(bench.log), check_ledger(bench.log)[1]) == ([], [])
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+
+
+def test_every_field_of_an_order_comes_back_from_its_job() -> None:
+    times = {f"{end}_{name}": LATER for end in ("pickup", "dropoff") for name in ("after", "before", "service_time")}
+    spec = job_pb2.JobSpec(kind=2, pickup=place_at(HERE), vehicle_types=[1], skills=["cold"], vendor_id="v", **times)
+    spec.hard_pickup_window = spec.hard_dropoff_window = True
+    for fields in EDITS:
+        spec.MergeFrom(job_pb2.JobSpec(**fields))
+    assert len(spec.ListFields()) == len(spec.DESCRIPTOR.fields)
+    assert order_of(fill_order(job_pb2.Job(goods=spec.goods), spec)) == spec
+
+
+@pytest.mark.parametrize("by_operator", [False, True])
+@pytest.mark.parametrize("fields", [*EDITS, {"collect_minor_units": 0}], ids=lambda fields: next(iter(fields)))
+def test_only_what_differs_changes_and_only_a_shop_asks_the_courier(fields, by_operator) -> None:
+    bench = assigned()
+    wanted, code = order(bench, **fields), bench.code(1)
+    if by_operator:
+        acted = operator_edits(bench, spec=wanted)[0].operator_acted
+        assert (acted.operator_id, acted.intervention.kind) == ("olu", INTERVENTION_KIND_EDIT_JOB)
+    else:
+        job = accept(bench, quote(bench, spec=wanted))
+        if not fields.keys() & {"content", "reference"}:
+            assert state_of(job) == "ASKED"
+            answer(bench, job.change)
+    assert order_of(bench.job()) == wanted
+    assert ([stop.stop_id for stop in bench.job().stops], bench.code(1)) == ([100, 1, 200], code)
+    check_log(bench)
+
+
+@pytest.mark.parametrize("places", [[], [ELSEWHERE, FIRST], [FIRST, ELSEWHERE]])
+def test_stops_come_and_go(places) -> None:
+    bench = assigned()
+    wanted = order(bench, stops=[{"place": place_at(at)} for at in places])
+    operator_edits(bench, spec=wanted)
+    assert order_of(bench.job()) == wanted
+    assert [stop.stop_id for stop in bench.job().stops if stop.place == place_at(FIRST)] == [1]
+
+
+@pytest.mark.parametrize(
+    ("fields", "text"), [({}, "changes nothing"), ({"kind": 1}, "kind"), ({"skills": ["x"]}, "skills")]
+)
+def test_the_same_order_and_another_kind_of_work_are_refused(fields, text) -> None:
+    bench = assigned()
+    with pytest.raises(InvalidField, match=text):
+        quote(bench, spec=order(bench, **fields))
+
+
+def test_a_longer_trip_costs_more_also_if_an_operator_enters_it() -> None:
+    bench = assigned()
+    fare = bench.job().fare.total.minor_units
+    operator_edits(bench, spec=order(bench, dropoff=place_at(FAR)))
+    assert bench.job().fare.total.minor_units > fare
+
+
+def test_a_shop_can_neither_waive_the_fare_nor_accept_the_quote_of_an_operator() -> None:
+    bench = assigned()
+    fields = {"spec": order(bench, dropoff=place_at(FAR)), "waive_higher_fare": True}
+    with pytest.raises(InvalidField, match="operator"):
+        quote(bench, **fields)
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", **fields), role="operator"))
+    with pytest.raises(WrongState, match="somebody else"):
+        accept(bench, bench.job().change)
+
+
+def test_the_load_can_change_at_the_pickup_if_it_fits_the_vehicle() -> None:
+    bench = assigned()
+    bench.progress("ARRIVED")
+    with pytest.raises(WrongState, match="not possible"):
+        operator_edits(bench, spec=order(bench, load={"parcels": 19}), accept_late=True)
+    operator_edits(bench, spec=order(bench, load={"parcels": 2}))
+    bench.progress("PICKED_UP")
+    with pytest.raises(WrongState, match="already reached"):
+        operator_edits(bench, spec=order(bench, load={"parcels": 1}))
+    check_log(bench)
+
+
+@pytest.mark.parametrize("by_operator", [False, True])
+@pytest.mark.parametrize("has_arrived", [False, True])
+def test_a_job_that_moves_to_tomorrow_leaves_its_courier_without_fault(by_operator, has_arrived) -> None:
+    bench = assigned()
+    if has_arrived:
+        bench.progress("ARRIVED")
+    wanted = order(bench, pickup_after=timestamp(bench.now + DAY_US))
+    if by_operator:
+        operator_edits(bench, spec=wanted)
+    else:
+        answer(bench, accept(bench, quote(bench, spec=wanted)).change)
+    assert (bench.state(), bench.courier_state(), bench.job().courier_id) == ("SCHEDULED", "FREE", "")
+    assert bench.log[-2].job_released.fault == job_pb2.FAULT_NOBODY
+    bench.wait(86_400 - 60)
+    assert bench.state() == "QUEUED"
+    check_log(bench)
+
+
+def test_a_moved_door_gets_the_best_place_in_the_route() -> None:
+    bench = Bench(policy.load("shared"))
+    bench.online()
+    agreed = {"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "phone"}
+    for job_id, door in ("other", THERE), ("job", ELSEWHERE):
+        bench.place(job_id, dropoff=door)
+        bench.do(intervention("assign_job", job_id, assignment=agreed, operator_id="olu", reason="tour"))
+    assert queries.courier(bench.market, "bo").plan[-1].job_id == "job"
+    operator_edits(bench, spec=order(bench, dropoff=place_at((THERE[0] - 0.001, THERE[1] - 0.001))))
+    assert queries.courier(bench.market, "bo").plan[-1].job_id == "other"
