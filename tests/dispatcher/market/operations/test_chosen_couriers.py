@@ -148,7 +148,7 @@ def test_a_courier_reserves_only_jobs_that_fit_the_vehicle_and_each_other(mode) 
     scheduled(bench)
     scheduled(bench, "same time")
     scheduled(bench, "later", in_s=14 * HOUR)
-    scheduled(bench, "large", in_s=16 * HOUR, load=types_pb2.Load(persons=7))
+    scheduled(bench, "large", in_s=16 * HOUR, load=types_pb2.Load(persons=6))
     assign(bench, mode=mode)
     assign(bench, "later", mode=mode)
     for job_id in ("same time", "large"):

@@ -97,7 +97,7 @@ FREE_ACTIONS: dict[str, Callable[[Bench, str, str], object]] = {
 
 @pytest.mark.parametrize("action", FREE_ACTIONS)
 def test_free_actions_of_any_number_of_clients_are_no_demand(action: str) -> None:
-    bench = market("city")
+    bench = Bench(policy.changed(policy.load("city"), {"jobs": {"accept_any_load": True}}))
     bench.online()
     for number in range(12):
         FREE_ACTIONS[action](bench, f"job-{number}", f"eve-{number % 6}")
