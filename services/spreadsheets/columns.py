@@ -69,6 +69,13 @@ COLUMNS: Mapping[str, Column] = {
     ),
     "window": Column("", "time window, delivery window, slot, time slot, créneau, créneau horaire, zeitfenster"),
     "parcels": Column("load.parcels", "packages, colis, nombre de colis, pakete"),
+    "weight": Column(
+        "load.weight_grams",
+        "kg, weight kg, weight in kg, weight g, total weight, poids, poids kg, poids en kg, poids g, gewicht, "
+        "gewicht kg, gewicht in kg, gewicht g",
+    ),
+    "goods": Column("goods", "type of goods, type de marchandise, marchandise, warenart, ware"),
+    "client": Column("client_id", "client id, shop, donneur d'ordre, magasin, auftraggeber"),
     "cash": Column(
         "collect_minor_units",
         "cash to collect, cash on delivery, cod, collect, espèces, à encaisser, contre-remboursement, nachnahme, bar",

@@ -8,27 +8,31 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
-from datetime import date, datetime, time
-from typing import NamedTuple
+from dataclasses import dataclass, replace
+from datetime import date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 from babel.core import get_global
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import shortened
-from dispatcher.core.money import SYMBOLS, digits_of
+from dispatcher.core.money import digits_of
 from dispatcher.core.times import HOUR_US, SECOND, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
-from services.spreadsheets.columns import COLUMNS, column_named, plain
-from services.spreadsheets.local_times import DATE, instants, iso_date, parse_time, unix_us
-from services.spreadsheets.sheets import Row, read_rows, unreadable
+from services.spreadsheets import cells as read
+from services.spreadsheets.cells import Moment, only, tidy
+from services.spreadsheets.columns import COLUMNS, column_named
+from services.spreadsheets.local_times import instants, unix_us
+from services.spreadsheets.sheets import LAST_COLUMN, Cell, Sheet, read_sheet, unreadable
 
 MAX_ROWS = 500
 # The texts of an order that are not empty, by their keys in COLUMNS.
 Cells = Mapping[str, str]
+NO_ORDERS = 'has no orders: name a column "address" in the first row, and write one order in each row'
+# What a spreadsheet shows, and saves in a CSV file, in place of a value: #N/A, #REF!, #NAME? or ####.
+_FAILED_FORMULA = re.compile(r"#(N/A|NV|[A-ZÜ/0]+[!?]|##+)|Err:\d+")
+_UNIT = re.compile(rf"{'|'.join(read.GRAMS)}|cents?|centimes|cts?|pence|[$€£¥]", re.IGNORECASE)
 
 
 # --- Rows
@@ -41,6 +45,7 @@ class Order:
     row: int
     cells: Cells
     error: InvalidField | None = None
+    is_hidden: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,33 +57,93 @@ class OrderList:
     ignored: list[str]
 
 
-def read_orders(content: bytes) -> OrderList:
-    """Return the orders of a CSV or XLSX file. Raise InvalidField."""
-    rows = read_rows(content, lambda names: any(column_named(name) in ("address", "latitude") for name in names))
-    if len(rows) < 2:
-        raise unreadable('has no orders: name a column "address" in the first row, and write one order in each row')
-    if len(rows) > MAX_ROWS + 1:
-        raise unreadable(f"has {len(rows) - 1} orders, and at most {MAX_ROWS} are possible: split it")
-    names, places, ignored = rows[0].cells, dict[str, int](), []
-    for index, name in enumerate(names):
-        key = column_named(name)
-        if key in places:
-            both = f"{shortened(names[places[key]])!r} and {shortened(name)!r}"
+@dataclass(frozen=True, slots=True)
+class Naming:
+    """Says what the columns of a file are.
+
+    ``chosen``: headings, each with its key in COLUMNS, or with an empty one to ignore it; the latest choice last.
+    ``has_clients``: the file is an operator's. In a shop's file, "Client" is the shop's own customer.
+    """
+
+    chosen: tuple[tuple[str, str], ...] = ()
+    has_clients: bool = False
+
+    def keys(self, headings: Mapping[int, str]) -> dict[str, list[int]]:
+        """Return the columns for each key. A choice replaces a column that only has the name."""
+        named, chosen = defaultdict[str, list[int]](list), {heading.casefold(): key for heading, key in self.chosen}
+        for column, heading in headings.items():
+            if heading.casefold() not in chosen:
+                named[column_named(heading) or ""].append(column)
+        for name in (heading.casefold() for heading, _ in self.chosen):
+            key = chosen[name]
+            named[key] = [column for column, heading in headings.items() if heading.casefold() == name] or named[key]
+        return {key: named[key] for key in COLUMNS if named[key] and (key != "client" or self.has_clients)}
+
+    def is_header(self, names: Sequence[str]) -> bool:
+        """Return whether one of the names says where orders go."""
+        return bool(self.keys(dict(enumerate(map(_heading, names)))).keys() & {"address", "latitude"})
+
+
+def _heading(name: str) -> str:
+    return "".join(filter(str.isprintable, " ".join(name[:100].split())))
+
+
+def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
+    """Return the orders of a CSV or XLSX file, also if no column is known yet. Raise InvalidField."""
+    naming = naming or Naming()
+    sheet = read_sheet(content, naming.is_header)
+    if not sheet.rows:
+        sheet = read_sheet(content, lambda names: sum(map(bool, names)) > 1)  # a title has only one value
+    if len(sheet.rows) < 2:
+        raise unreadable(NO_ORDERS)
+    top, *numbers = sheet.rows
+    if (count := len({*numbers} - sheet.hidden_rows)) > MAX_ROWS:
+        raise unreadable(f"has {count} orders, and at most {MAX_ROWS} are possible: split it")
+    used = {column for row in sheet.rows.values() for column in row if column <= sheet.widths.get(top, LAST_COLUMN)}
+    names = {column: _heading(sheet.rows[top].get(column, Cell("")).text) or f"#{column}" for column in sorted(used)}
+    visible, places = {column: name for column, name in names.items() if column not in sheet.hidden_columns}, {}
+    for key, (column, *others) in naming.keys(visible).items():
+        if others:
+            both = f"{shortened(names[column])!r} and {shortened(names[others[0]])!r}"
             raise unreadable(f"has the columns {both}, which mean the same: rename or delete one")
-        if key is not None:
-            places[key] = index
-        elif name or any(any(row.cells[index : index + 1]) for row in rows):
-            ignored.append(shortened("".join(filter(str.isprintable, name))) or f"#{index + 1}")
-    orders = [_order(row, places, len(names)) for row in rows[1:]]
-    return OrderList(orders, {key: shortened(names[index]) for key, index in places.items()}, ignored)
+        places[key] = column
+    return OrderList(
+        [_order(sheet, number, places, names) for number in numbers],
+        {key: names[column] for key, column in places.items()},
+        [name for column, name in names.items() if column not in places.values()],
+    )
 
 
-def _order(row: Row, places: Mapping[str, int], width: int) -> Order:
-    cells = {key: row.cells[index] for key, index in places.items() if any(row.cells[index : index + 1])}
-    if any(row.cells[width:]):
+def _order(sheet: Sheet, number: int, places: Mapping[str, int], names: Mapping[int, str]) -> Order:
+    row = sheet.rows[number]
+    cells = {key: row[column] for key, column in places.items() if column in row}
+    order = Order(number, {key: _text(key, cell, names[places[key]]) for key, cell in cells.items()})
+    if number in sheet.hidden_rows:
+        return replace(order, error=InvalidField("", "the row is hidden"), is_hidden=True)
+    if row.keys() - names.keys():
         text = "the row has more cells than the header: put quotation marks around a text with a comma"
-        return Order(row.number, cells, InvalidField("", text, "TOO_MANY_CELLS"))
-    return Order(row.number, cells)
+        return replace(order, error=InvalidField("", text, "TOO_MANY_CELLS"))
+    errors = (InvalidField(key, problem, "BAD_CELL") for key, cell in cells.items() if (problem := _problem(key, cell)))
+    return replace(order, error=next(errors, None))
+
+
+def _problem(key: str, cell: Cell) -> str:
+    if cell.is_shared and key in ("cash", "parcels", "weight"):
+        return "is merged across several orders, and can be their sum: give each row its own value"
+    return f"shows {shortened(cell.text)}: write its value" if _FAILED_FORMULA.fullmatch(cell.text) else cell.problem
+
+
+def _text(key: str, cell: Cell, heading: str) -> str:
+    """Return a text that has the meaning of a cell without its sheet."""
+    if key in ("latitude", "longitude") and cell.number is not None:
+        return f"{cell.number:.7f}"  # two shown decimals would move the place by 500 m
+    if key not in ("cash", "weight"):
+        return cell.text
+    # A fourth decimal says that the point of a stored number separates no thousands.
+    text = cell.text if cell.number is None else re.sub(r"\.\d{3}(?!\d)", r"\g<0>0", cell.text)
+    words = re.findall(r"[^\W_]+|\S", heading)
+    units = [word for word in words if _UNIT.fullmatch(word) or word in get_global("all_currencies")]
+    return " ".join([text, *units[:1]]) if re.fullmatch(r"[\d\s.,'’-]+", text) else text
 
 
 # --- One order
@@ -93,24 +158,19 @@ class Setting:
     now_us: int
 
 
-class Moment(NamedTuple):
-    """What a cell says about a time. ``clock`` has a time zone only if the cell names one."""
-
-    day: date | None
-    clock: time | None
-
-
 _TIMES = ("pickup_after", "pickup_before", "deliver_after", "deliver_before")
-_CLOCK = re.compile(r"(\d\d?)(?:[:.h] ?(\d\d)(?::\d\d)?)? ?(h|uhr|am|pm)?", re.IGNORECASE)
-_DAY = re.compile(rf"{DATE},? ?(?P<rest>.*)")
-_DOTTED = re.compile(r"^(\d\d?)\.(\d\d?)\.(?=\d\d)")
-_RANGE = re.compile(r" ?(?:[-–]|\bto\b|\bà\b|\bbis\b) ?")
 _POSITION = re.compile(r"(-?\d+(?:\.\d+)?) ?[,; ] ?(-?\d+(?:\.\d+)?)")
 _PROOFS = {
-    **dict.fromkeys(("", "none", "aucune", "keiner", "nein", "non"), job_pb.PROOF_KIND_UNSPECIFIED),
+    **dict.fromkeys(("", "-", "no", "none", "aucune", "keiner", "nein", "non"), job_pb.PROOF_KIND_UNSPECIFIED),
     **dict.fromkeys(("code", "pin"), job_pb.PROOF_KIND_CODE),
     **dict.fromkeys(("photo", "foto"), job_pb.PROOF_KIND_PHOTO),
     **dict.fromkeys(("signature", "unterschrift"), job_pb.PROOF_KIND_SIGNATURE),
+}
+_GOODS = {
+    "": types_pb.GOODS_UNSPECIFIED,
+    "express": types_pb.GOODS_EXPRESS,
+    **dict.fromkeys(("meal", "repas", "essen", "mahlzeit"), types_pb.GOODS_MEAL),
+    **dict.fromkeys(("parcel", "colis", "paket"), types_pb.GOODS_PARCEL),
 }
 
 
@@ -132,15 +192,19 @@ def spec_of(cells: Cells, kind: types_pb.JobKind, setting: Setting) -> job_pb.Jo
         pickup=place_named(cells["pickup"]) if "pickup" in cells else None,
         dropoff=dropoff_of(cells),
         collect_minor_units=_cash(cells.get("cash", "0"), setting.currency_code),
-        proof=_proof(cells.get("proof", "")),
+        proof=_word(cells, "proof", _PROOFS, "code, photo or signature"),
+        goods=_word(cells, "goods", _GOODS, "meal, express or parcel"),
     )
+    if "weight" in cells:
+        grams = only(read.weights(tidy(cells["weight"])), "weight", "a weight, such as 2.5 kg or 1200 g", "BAD_WEIGHT")
+        is_ride = kind == types_pb.JOB_KIND_RIDE
+        spec.load.CopyFrom(types_pb.Load(persons=int(is_ride), parcels=int(not is_ride), weight_grams=grams))
     if "parcels" in cells:
-        if not re.fullmatch(r"[1-9][0-9]{0,5}", cells["parcels"]):
-            raise InvalidField("parcels", "must be a whole number, such as 2", "BAD_NUMBER")
-        spec.load.parcels = int(cells["parcels"])
-    details = job_pb.StopDetails(
-        contact_name=cells.get("contact"), phone=_phone(cells.get("phone", "")), instructions=cells.get("notes")
-    )
+        spec.load.parcels = _parcels(cells["parcels"])
+    details = job_pb.StopDetails(contact_name=cells.get("contact"), instructions=cells.get("notes"))
+    if phone := tidy(cells.get("phone", "")):
+        wanted = "one whole phone number, with its leading 0 or its country code, such as +376 123 456"
+        details.phone = only(read.phones(phone, read.country_of(setting.zone)), "phone", wanted, "BAD_PHONE")
     if details.ListFields():
         # The passenger of a ride waits at the pickup.
         (spec.content.pickup if kind == types_pb.JOB_KIND_RIDE else spec.content.dropoff).CopyFrom(details)
@@ -165,72 +229,47 @@ def dropoff_of(cells: Cells) -> types_pb.Place:
 
 
 def _degrees(cells: Cells, key: str) -> float:
-    try:
-        return float(cells.get(key, "").replace(",", "."))
-    except ValueError:
-        raise InvalidField(key, "must be a number of degrees, such as 42.507", "BAD_NUMBER") from None
+    return only(read.degrees(tidy(cells.get(key, ""))), key, "a number of degrees, such as 42.507", "BAD_NUMBER")
 
 
 def _cash(text: str, currency_code: str) -> int:
-    """Return minor units. Thousands separators are refused, because "1.200" can mean two amounts."""
+    """Return minor units."""
     digits = digits_of(currency_code)
-    signs = rf"{currency_code}|{re.escape(SYMBOLS.get(currency_code, '$')[-1])}|[\s']"
-    found = re.fullmatch(r"([0-9]{1,9})(?:[.,]([0-9]+))?", re.sub(signs, "", text, flags=re.IGNORECASE))
-    if found is None or len(found[2] or "") > digits:
-        example = f"12.{'5'.ljust(digits, '0')}" if digits else "1200"
-        raise InvalidField("cash", f"must be an amount in {currency_code}, such as {example}", "BAD_AMOUNT")
-    return int(found[1] + (found[2] or "").ljust(digits, "0"))
+    wanted = f"an amount in {currency_code}, such as {12.5 if digits else 1200:.{digits}f}"
+    return only(read.amounts(tidy(text), currency_code), "cash", wanted, "BAD_AMOUNT")
 
 
-def _phone(text: str) -> str:
-    """Return a number without the invisible marks and special spaces that address books copy with it."""
-    return " ".join("".join(filter(str.isprintable, word)) for word in text.split()).strip()
+def _parcels(text: str) -> int:
+    return only(read.counts(tidy(text)), "parcels", "a whole number, such as 2", "BAD_NUMBER")
 
 
-def _proof(text: str) -> job_pb.ProofKind:
-    if plain(text) not in _PROOFS:
-        raise InvalidField("proof", "must be code, photo or signature, or empty", "BAD_PROOF")
-    return _PROOFS[plain(text)]
+def _word(cells: Cells, key: str, words: Mapping[str, read.T], wanted: str) -> read.T:
+    word = tidy(cells.get(key, ""))
+    return only({words[word]} if word in words else set(), key, f"{wanted}, or empty", f"BAD_{key.upper()}")
 
 
 # --- Times
 
 
 def _moment(key: str, text: str, zone: ZoneInfo) -> Moment:
-    """Return the date, the time of day, or both. A date such as 5/1/2027 begins with the month only in the USA."""
-    text = " ".join(text.split())
-    slashed, day = _DOTTED.sub(r"\1/\2/", text), None
-    if found := _DAY.fullmatch(slashed):
-        day_first = slashed != text or get_global("zone_territories").get(zone.key) != "US"
-        iso = iso_date(found["date"], day_first) or iso_date(found["date"], not day_first)
-        day, slashed = (date.fromisoformat(iso), found["rest"]) if iso else (None, text)
-    with suppress(ValueError):
-        if day and not slashed:
-            return Moment(day, None)
-        if clock := _CLOCK.fullmatch(slashed):
-            hour, half = int(clock[1]), (clock[3] or "").lower()
-            hour = hour % 12 + 12 * (half == "pm") if half in ("am", "pm") else hour
-            return Moment(day, time(hour, int(clock[2] or 0)))
-        if day and (whole := parse_time(text, None, zone)):
-            return Moment(whole.date(), whole.timetz())
-    raise InvalidField(key, "must be a time or a date, such as 14:30, 2027-01-05 or 2027-01-05 14:30", "BAD_TIME")
+    meanings = read.moments(tidy(text), zone, is_end=key.endswith("before"))
+    if key == "date":
+        return only({one for one in meanings if one.day}, key, "a date with its year, such as 2027-01-05", "BAD_TIME")
+    wanted = "a time of day, such as 05:30, 17:30 or 2027-01-05 17:30"
+    return only({one for one in meanings if one.clock}, key, wanted, "BAD_TIME")
 
 
 def _moments(cells: Cells, zone: ZoneInfo) -> dict[str, Moment]:
     """Return the date and the times of an order by key. A window gives the two times of the delivery."""
     moments = {key: _moment(key, cells[key], zone) for key in ("date", *_TIMES) if key in cells}
-    for key, moment in moments.items():
-        if (moment.day if key == "date" else moment.clock) is None:
-            wanted = "a date, such as 2027-01-05" if key == "date" else "a time of day, such as 14:30"
-            raise InvalidField(key, f"must have {wanted}", "BAD_TIME")
     if "date" in moments and moments["date"].clock not in (None, time()):
         raise InvalidField("date", 'must have no time of day: move it to "pickup from" or "deliver by"', "BAD_TIME")
     if "window" in cells:
-        ends = _RANGE.split(cells["window"])
-        if len(ends) != 2 or not all(map(_CLOCK.fullmatch, ends)) or moments.keys() & _TIMES[2:]:
-            text = 'must be two times, such as 14:00-16:00, in a row without "deliver from" and "deliver by"'
-            raise InvalidField("window", text, "BAD_TIME")
-        moments |= {key: _moment("window", end, zone) for key, end in zip(_TIMES[2:], ends, strict=True)}
+        if moments.keys() & _TIMES[2:]:
+            raise InvalidField("window", 'must be empty in a row with "deliver from" or "deliver by"', "BAD_TIME")
+        wanted = "a start and an end, such as 06:00-08:00 or 18:00-20:00"
+        start, end = only(read.windows(tidy(cells["window"])), "window", wanted, "BAD_TIME")
+        moments |= {"deliver_after": Moment(None, start), "deliver_before": Moment(None, end)}
     return moments
 
 
@@ -247,12 +286,17 @@ def _times(cells: Cells, setting: Setting) -> dict[str, int]:
     dated = next((key for key, moment in moments.items() if moment.day), "date")
     if day < today:
         raise InvalidField(dated, "must not be in the past", "PAST_SCHEDULE")
+    start = datetime.combine(day, time())
     for key, moment in moments.items():
         if key != "date" and moment.clock is not None:
-            local = datetime.combine(moment.day or day, moment.clock)
+            local = datetime.combine(moment.day or start.date(), moment.clock)
             if local.year > today.year + 1:
                 raise InvalidField(key if moment.day else dated, "is too far in the future", "BEYOND_HORIZON")
-            times[key] = unix_us(local) if local.tzinfo else instants(local, zone)[0]
+            is_end, next_day = key.endswith("before"), local + timedelta(days=1)
+            if not moment.day and (next_day - start <= read.NIGHT or (is_end and moment.clock == time())):
+                local = next_day
+            start = start if is_end else local.replace(tzinfo=None)
+            times[key] = _instant(key if key in cells else "window", local, zone)
     # Otherwise a courier would leave now and wait at the door, at the client's expense.
     if times.get("deliver_after", 0) > now_us:
         times.setdefault("pickup_after", times["deliver_after"])
@@ -263,14 +307,23 @@ def _times(cells: Cells, setting: Setting) -> dict[str, int]:
     return times
 
 
+def _instant(key: str, local: datetime, zone: ZoneInfo) -> int:
+    if not local.tzinfo and zone.utcoffset(local) != zone.utcoffset(local.replace(fold=1)):
+        text = "is in the hour in which the clocks change: write another time, or one such as 2027-10-31T02:30+01:00"
+        raise InvalidField(key, text, "BAD_TIME")
+    return unix_us(local) if local.tzinfo else instants(local, zone)[0]
+
+
 # --- Identities
 
 
 def identities(orders: Sequence[Order], setting: Setting) -> list[tuple[str, ...] | InvalidField]:
     """Return what identifies each order among all of its client's, or why nothing does. The time plays no part.
 
-    An order with a reference is known by it and by its date, if it has one. Another order is known by all of its
-    values, and by the number of equal orders above it. Job ids derive from this: a change places old rows again.
+    An order with a reference is known by it and by its date, if it has one. Another order is known by its values
+    except weight and goods, and by the number of equal orders above it.
+
+    Job ids derive from this: a change places old rows again.
     """
     found: list[tuple[str, ...] | InvalidField] = []
     seen, rows = Counter[tuple[str, ...]](), defaultdict[tuple[str, ...], list[int]](list)
@@ -280,12 +333,13 @@ def identities(orders: Sequence[Order], setting: Setting) -> list[tuple[str, ...
         except InvalidField as error:
             found.append(error)
             continue
+        owned = (order.cells.get("client", ""), *identity)
         if "reference" in order.cells:
-            rows[identity].append(order.row)
-        found.append((*identity, "0" if "reference" in order.cells else str(seen[identity])))
-        seen[identity] += 1
+            rows[owned].append(order.row)
+        found.append((*identity, "0" if "reference" in order.cells else str(seen[owned])))
+        seen[owned] += 1
     for index, one in enumerate(found):
-        if isinstance(one, tuple) and len(same := rows[one[:-1]]) > 1:
+        if isinstance(one, tuple) and len(same := rows[(orders[index].cells.get("client", ""), *one[:-1])]) > 1:
             text = f"is also in row {same[same[0] == orders[index].row]}: give each order its own, or delete one row"
             found[index] = InvalidField("reference", text, "REFERENCE_REPEATED")
     return found
@@ -299,7 +353,9 @@ def _identity(order: Order, setting: Setting) -> tuple[str, ...]:
         # Spreadsheets drop the zeros before a number.
         return "reference", cells["reference"].casefold().lstrip("0"), str(_day(moments) or "")
     # The values as they are after a spreadsheet has opened and saved the file.
-    values = {key: " ".join(text.casefold().split()) for key, text in cells.items() if key != "window"}
+    keys = cells.keys() - {"window", "client", "weight", "goods"}
+    values = {key: " ".join(cells[key].casefold().split()) for key in keys}
+    values |= {"parcels": str(_parcels(cells["parcels"]))} if "parcels" in cells else {}
     values |= {key: f"{day} {clock if key != 'date' else ''}" for key, (day, clock) in moments.items()}
     values |= {key: f"{_degrees(cells, key):.5f}" for key in ("latitude", "longitude") if key in cells}
     values |= {key: re.sub(r"[\W_]", "", values[key]).lstrip("0") for key in ("phone", "postcode") if key in cells}

@@ -6,7 +6,7 @@ import signal
 from concurrent.futures import BrokenExecutor
 
 from services.runtime.warm_process import WarmProcess
-from services.spreadsheets.orders import OrderList, read_orders
+from services.spreadsheets.orders import Naming, OrderList, read_orders
 from services.spreadsheets.sheets import ZIP, unreadable
 
 # The longest CSV file, in bytes, that is read in this process. That takes a few milliseconds.
@@ -21,27 +21,27 @@ class OrderReader:
     def __init__(self, limit_s: float = LIMIT_S) -> None:
         self._process, self._limit_s = WarmProcess(), limit_s
         # Each page of an import sends the whole file again.
-        self._last: tuple[bytes, OrderList] | None = None
+        self._last: tuple[bytes, Naming | None, OrderList] | None = None
 
     def close(self) -> None:
         self._process.close()
 
-    async def read(self, content: bytes) -> OrderList:
+    async def read(self, content: bytes, naming: Naming | None = None) -> OrderList:
         """Return the orders of a file. Raises InvalidField."""
         if len(content) <= SHORT and not content.startswith(ZIP):
-            return read_orders(content)
-        if self._last is None or self._last[0] != content:
+            return read_orders(content, naming)
+        if self._last is None or self._last[:2] != (content, naming):
             try:
-                self._last = content, await self._process.run(_read_within, content, self._limit_s)
+                self._last = content, naming, await self._process.run(_read_within, content, naming, self._limit_s)
             except BrokenExecutor:
                 raise unreadable("takes too long to read: copy the orders into a new file, or save it as CSV") from None
-        return self._last[1]
+        return self._last[2]
 
 
-def _read_within(content: bytes, limit_s: float) -> OrderList:
+def _read_within(content: bytes, naming: Naming | None, limit_s: float) -> OrderList:
     """Return the orders of a file. The system kills this process if that takes more CPU time than the limit."""
     signal.setitimer(signal.ITIMER_PROF, limit_s)
     try:
-        return read_orders(content)
+        return read_orders(content, naming)
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)

@@ -1,4 +1,4 @@
-"""Read the rows of an uploaded CSV or XLSX file as texts."""
+"""Read the rows of an uploaded CSV or XLSX file as a person sees them."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ import warnings
 import zipfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
-from datetime import date, datetime, time, timedelta
-from itertools import islice
-from typing import NamedTuple
+from dataclasses import dataclass, field
+from itertools import islice, product
+from typing import Any, NamedTuple
+from xml.etree.ElementTree import Element
 
 from dispatcher.core.errors import InvalidField
 from services.spreadsheets.csv_files import decoded, separator_of
+from services.spreadsheets.number_formats import shown
 
 # The part of a sheet that is read. Spreadsheets can have formatted but empty cells far below their content.
 LAST_ROW, LAST_COLUMN = 5_000, 200
@@ -29,21 +31,46 @@ def unreadable(message: str) -> InvalidField:
     return InvalidField("content", message, "FILE_UNREADABLE")
 
 
-class Row(NamedTuple):
-    """``number``: as a spreadsheet shows it, from 1. ``cells``: without spaces around them."""
+class Cell(NamedTuple):
+    """``text``: without spaces around it. ``number``: the stored number, if it is one.
 
-    number: int
-    cells: list[str]
+    ``problem``: why it cannot be used. ``is_shared``: it is merged across several rows that have values.
+    """
+
+    text: str
+    number: float | None = None
+    problem: str = ""
+    is_shared: bool = False
 
 
-def read_rows(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> list[Row]:
-    """Return the header and the rows below it that have a value; nothing without a header. Raise InvalidField."""
+@dataclass(slots=True)
+class Sheet:
+    """``rows``: the cells that are not empty, by row and column, both from 1.
+
+    ``widths``: the number of cells in each line of a CSV file.
+    """
+
+    rows: dict[int, dict[int, Cell]]
+    widths: dict[int, int] = field(default_factory=dict)
+    hidden_rows: set[int] = field(default_factory=set)
+    hidden_columns: set[int] = field(default_factory=set)
+
+
+def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sheet:
+    """Return the header and the rows below it that have a value; no rows without a header. Raise InvalidField."""
     if content.startswith(_OLD_EXCEL):
         raise unreadable("is an XLS file or has a password: save it as XLSX or CSV, without a password")
-    rows = _of_workbook(content) if content.startswith(ZIP) else _of_csv(content, is_header)
-    numbered = (Row(number, [cell.strip() for cell in cells]) for number, cells in enumerate(rows, 1))
-    filled = [row for row in numbered if any(row.cells)]
-    return next((filled[index:] for index, row in enumerate(filled[:HEADER_ROWS]) if is_header(row.cells)), [])
+    if content.startswith(ZIP):
+        sheet = _of_workbook(content)
+    else:
+        sheet = Sheet({})
+        for number, texts in enumerate(_of_csv(content, is_header), 1):
+            sheet.rows[number] = {column: Cell(text.strip()) for column, text in enumerate(texts, 1) if text.strip()}
+            sheet.widths[number] = len(texts)
+    filled = [(number, row) for number, row in sheet.rows.items() if row]
+    names = ([cell.text for cell in row.values()] for _, row in filled[:HEADER_ROWS])
+    sheet.rows = next((dict(filled[index:]) for index, some in enumerate(names) if is_header(some)), {})
+    return sheet
 
 
 def _of_csv(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Iterator[list[str]]:
@@ -74,9 +101,9 @@ def _separators(lines: Iterable[str], is_header: Callable[[Sequence[str]], bool]
                 yield separator
 
 
-def _of_workbook(content: bytes) -> list[list[str]]:
-    """Return the rows of the sheet that was open when the file was saved."""
-    import openpyxl  # it takes long to import
+def _of_workbook(content: bytes) -> Sheet:
+    """Return the sheet that was open when the file was saved."""
+    import openpyxl.xml.functions  # it takes long to import
 
     try:
         with zipfile.ZipFile(io.BytesIO(content)) as archive:
@@ -84,12 +111,16 @@ def _of_workbook(content: bytes) -> list[list[str]]:
             _check_size(member.file_size for member in archive.infolist())
         warnings.filterwarnings("ignore", module="openpyxl")  # about styles and other parts that it skips
         with closing(openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)) as book:
-            sheet = book.active
-            sheet.reset_dimensions()  # type: ignore[union-attr]  # some programs write a wrong size
-            rows = sheet.iter_rows(max_col=LAST_COLUMN, values_only=True)  # type: ignore[union-attr]
-            texts = [_texts(row) for row in islice(rows, LAST_ROW)]
-        _check_size(len(text) for row in texts for text in row)  # many cells can refer to one long text
-        return texts
+            active: Any = book.active
+            active.reset_dimensions()  # some programs write a wrong size
+            rows = enumerate(islice(active.iter_rows(max_col=LAST_COLUMN), LAST_ROW), 1)
+            sheet = Sheet({number: dict(_cells(row)) for number, row in rows})
+            # openpyxl gives the layout only in a mode that fills the memory with each cell of a merged range.
+            with active._get_source() as source:
+                _apply_layout(sheet, openpyxl.xml.functions.fromstring(source.read()))
+        # Many cells can refer to one long text.
+        _check_size(len(cell.text) for row in sheet.rows.values() for cell in row.values())
+        return sheet
     except InvalidField:
         raise
     except Exception:  # openpyxl raises any exception for a damaged file
@@ -101,23 +132,49 @@ def _check_size(sizes: Iterable[int]) -> None:
         raise unreadable("is too large when unpacked: copy the orders into a new file, or save it as CSV")
 
 
-def _texts(values: Sequence[object]) -> list[str]:
-    return [] if values.count(None) == len(values) else [_text(value) for value in values]
+def _cells(row: Iterable[Any]) -> Iterator[tuple[int, Cell]]:
+    """Yield each cell of openpyxl that shows something, after its column."""
+    for cell in row:
+        text = "" if cell.value is None else shown(cell.value, cell.number_format)
+        if text is None:
+            yield cell.column, Cell("", problem="has a number format that cannot be read: format the cell as text")
+        elif text:
+            problem = "is crossed out: delete it, or remove the line through it" if cell.font.strike else ""
+            yield cell.column, Cell(text, cell.value if cell.data_type == "n" else None, problem)
 
 
-def _text(value: object) -> str:
-    """Return the value of a cell as a CSV file would have it."""
-    match value:
-        case None:
-            return ""
-        case timedelta():  # a time of day in the format [h]:mm
-            return _text((datetime.min + value % timedelta(days=1)).time())
-        case time():
-            return f"{value:%H:%M}"
-        case datetime() if value.time() != time():
-            return f"{value:%Y-%m-%d %H:%M}"
-        case date():
-            return f"{value:%Y-%m-%d}"
-        case float():
-            return f"{value:.7f}".rstrip("0").rstrip(".")
-    return str(value)
+def _apply_layout(sheet: Sheet, xml: Element) -> None:
+    """Add what the values of a sheet lack: hidden rows and columns, formulas without a value, and merged cells."""
+    from openpyxl.utils.cell import coordinate_to_tuple
+
+    for columns in filter(_is_hidden, xml.iterfind("{*}cols/{*}col")):
+        first, last = int(columns.attrib["min"]), int(columns.attrib["max"])
+        sheet.hidden_columns.update(column for column in range(1, LAST_COLUMN + 1) if first <= column <= last)
+    number = 0
+    for row in xml.iterfind("{*}sheetData/{*}row"):
+        number, column = int(row.get("r", number + 1)), 0
+        if _is_hidden(row):
+            sheet.hidden_rows.add(number)
+        for cell in row:
+            column = coordinate_to_tuple(cell.attrib["r"])[1] if "r" in cell.attrib else column + 1
+            stored = cell.findtext("{*}v")
+            if cell.find("{*}f") is not None and not stored and (stored, cell.get("t")) != ("", "str"):
+                problem = "has a formula without a value: open the file in a spreadsheet program, and save it"
+                sheet.rows.get(number, {})[column] = Cell("", problem=problem)
+    corners = (merged.attrib["ref"].split(":") for merged in xml.iterfind("{*}mergeCells/{*}mergeCell"))
+    _merge(sheet, [(*coordinate_to_tuple(ends[0]), *coordinate_to_tuple(ends[-1])) for ends in corners])
+
+
+def _is_hidden(line: Element) -> bool:
+    return line.get("hidden") in ("1", "true") or float(line.get("ht") or line.get("width") or 1) == 0
+
+
+def _merge(sheet: Sheet, ranges: Sequence[tuple[int, int, int, int]]) -> None:
+    """Give the value of each merged range to its first column, in each row that has a value of its own."""
+    for top, left, bottom, right in ranges:
+        cell = sheet.rows.get(top, {}).get(left)
+        rows = [row for number, row in sheet.rows.items() if top <= number <= bottom and row]
+        for row, column in product(rows, range(left, min(right, LAST_COLUMN) + 1)):
+            row.pop(column, None)  # a covered cell can keep an old value
+            if cell is not None and column == left:
+                row[column] = cell._replace(is_shared=len(rows) > 1)

@@ -39,7 +39,7 @@ HOLDS_WORDS = frozenset(
         # Of the content of a job.
         *("contact_reference", "contact_name", "phone", "instructions", "title", "reference"),
         # Of a profile, besides the phone number.
-        "display_name",
+        *("display_name", "heading"),
         # The digest of a photo or signature.
         "sha256",
     }
@@ -60,7 +60,7 @@ NAMES_NO_ONE = complete(
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
             *("name", "description", "parameter", "source", "tag", "word", "skills", "network", "currency_code"),
             *("documents", "obstacles"),
-            *("device_id", "roles"),
+            *("device_id", "roles", "column"),
             *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.
             *("code", "client_name", "client_phone"),

@@ -9,6 +9,8 @@ from dispatcher.market.state.rules import Context, decides
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1.people_service_pb2 import SetProfileRequest
 
+MAX_COLUMNS = 200
+
 
 def profile_of(state: MarketState, person_id: str) -> people_pb.Profile:
     """Return the profile of a person. It has only the id if nobody has set it."""
@@ -40,6 +42,11 @@ def set_profile(state: MarketState, request: SetProfileRequest, context: Context
         rows = {row.vehicle_type: row for row in (*profile.capacities, request.capacity)}
         del profile.capacities[:]
         profile.capacities.extend(row for row in rows.values() if row.capacity.ByteSize())
+    if request.columns:
+        newest = {one.heading.casefold(): one for one in request.columns}
+        columns = [*(one for one in profile.columns if one.heading.casefold() not in newest), *newest.values()]
+        del profile.columns[:]
+        profile.columns.extend(columns[-MAX_COLUMNS:])
     body = context.add().profile_set
     body.profile.CopyFrom(profile)
     body.operator_id = "" if is_own else context.caller_id

@@ -57,6 +57,7 @@ def place(
     deliver_after: Annotated[str, _option("Earliest drop-off.", "TIME")] = "",
     deliver_before: Annotated[str, _option("Latest drop-off.", "TIME")] = "",
     parcels: Annotated[str, _option("Number of parcels.", "NUMBER", "1")] = "",
+    weight: Annotated[str, _option("Total weight, such as 2.5kg.")] = "",
     cash: Annotated[str, _option("Cash to collect at the drop-off, such as 12.50.", "AMOUNT")] = "",
     proof: Annotated[str, _option("Proof of delivery: code, photo or signature.")] = "",
     goods: Annotated[str, _option("meal, express (ready and urgent) or parcel (in a tour).", default="as usual")] = "",
@@ -74,7 +75,6 @@ def place(
             spec = spec_of(cells, finding.value_of(types_pb.JobKind, "--kind", kind) or usual_kind(policy), setting)
         except InvalidField as error:
             fail(f"{_option_name(error.field)}: {error.description}", USAGE)
-        spec.goods = finding.value_of(types_pb.Goods, "--goods", goods)
         spec.stops.extend(job_pb.Stop(place=place_of(text, "--stop")) for text in stop or ())
         if not pickup:
             spec.pickup.CopyFrom(caller.profile(client).place)
@@ -111,13 +111,15 @@ def import_jobs(
     file: Annotated[Path, typer.Argument(help="A CSV or XLSX file.", exists=True, dir_okay=False, show_default=False)],
     client: Client,
     kind: Kind = "",
+    column: Annotated[list[str] | None, _option("What a column is, such as Due=cash. Repeatable.", "NAME=KIND")] = None,
     preview: Preview = False,
     as_json: options.Json = False,
 ) -> None:
     """Place a job for each row of a spreadsheet. Rows that were imported before are skipped.
 
     The first row names the columns: address, and optionally reference, pickup, contact, phone, notes, date,
-    pickup from, pickup by, deliver from, deliver by, parcels, cash and proof. Exit code 1: a row has an error.
+    pickup from, pickup by, deliver from, deliver by, parcels, weight, goods, cash, proof and client.
+    Exit code 1: a row has an error.
     """
     whole = pb.ImportJobsResponse()
     request = pb.ImportJobsRequest(
@@ -127,6 +129,8 @@ def import_jobs(
         preview=preview,
         kind=finding.value_of(types_pb.JobKind, "--kind", kind),
     )
+    for heading, _, key in (text.rpartition("=") for text in column or ()):
+        request.columns.add(heading=heading, column=key)
     with server.client(changes=True) as caller:
         zone = caller.time_zone()
         try:
@@ -138,7 +142,7 @@ def import_jobs(
                     whole.ignored_columns[:] = page.ignored_columns
                     show(100 * len(whole.rows) // page.total_rows)
         except InvalidRequest as error:
-            names = {"content": str(file), "client_id": "--client"}
+            names = {"content": str(file), "columns": "--column", "client_id": "--client"}
             fail("; ".join(f"{names.get(path, path)}: {text}" for path, text in error.fields.items()), USAGE)
     if as_json:
         finding.print_json("rows", whole.rows, ignored_columns=list(whole.ignored_columns))
@@ -153,17 +157,18 @@ _STATUSES = {
     pb.IMPORT_STATUS_PLACED: "placed",
     pb.IMPORT_STATUS_ALREADY_IMPORTED: "already imported",
     pb.IMPORT_STATUS_ERROR: "not placed",
+    pb.IMPORT_STATUS_SKIPPED: "hidden and skipped",
 }
 
 
 def _print(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
-    table = Table(Column("row", justify="right"), "reference", "to", "pickup", "price", "job", "result", box=None)
+    table = Table(Column("row", justify="right"), "reference", "to", "read as", "price", "job", "result", box=None)
     for row in result.rows:
         table.add_row(
             str(row.row),
             row.spec.reference,
             label_of(row.spec.dropoff),
-            moment_text(micros(row.spec.pickup_after), zone) if row.spec.HasField("pickup_after") else "",
+            _understood(row, zone) if row.HasField("fare") else "",
             _amount(row.fare) if row.HasField("fare") else "",
             str(row.number or ""),
             _STATUSES[row.status] + (", approximate" if any(match.approximate for match in row.matches) else ""),
@@ -185,6 +190,18 @@ def _print(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
             typer.echo(": ".join(filter(None, (f"Row {row.row}", row.error.heading, row.error.message))), err=True)
     if counts[pb.IMPORT_STATUS_ERROR]:
         typer.echo("Correct these rows and import the file again. No row is placed twice.", err=True)
+
+
+def _understood(row: pb.ImportedRow, zone: tzinfo) -> str:
+    """Return the times and amounts of a row, one in each line."""
+    spec = row.spec
+    fields = filter(spec.HasField, ("pickup_after", "pickup_before", "dropoff_after", "dropoff_before"))
+    lines = [f"{name.replace('_', ' ')} {moment_text(micros(getattr(spec, name)), zone)}" for name in fields]
+    if spec.collect_minor_units:
+        lines.append(f"cash {money.text(spec.collect_minor_units, row.fare.currency_code)}")
+    if spec.load.weight_grams:
+        lines.append(f"{spec.load.weight_grams / 1000:g} kg")
+    return "\n".join(lines)
 
 
 def label_of(place: types_pb.Place) -> str:

@@ -7,8 +7,10 @@ was ever imported, and no further record is needed.
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
+from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from time import monotonic
 
 from dispatcher.core import commands
@@ -23,11 +25,24 @@ from dispatcher.money.tariffs import usual_kind
 from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 from services.addresses.ranking import SAME_PLACE_M
 from services.calls.call import Call
-from services.spreadsheets.columns import column_of_field
-from services.spreadsheets.orders import MAX_ROWS, Order, Setting, dropoff_of, identities, spec_of
+from services.spreadsheets.cells import only, tidy
+from services.spreadsheets.columns import COLUMNS, column_of_field
+from services.spreadsheets.orders import (
+    MAX_ROWS,
+    NO_ORDERS,
+    Naming,
+    Order,
+    OrderList,
+    Setting,
+    dropoff_of,
+    identities,
+    spec_of,
+)
 from services.spreadsheets.reader import OrderReader
+from services.spreadsheets.sheets import unreadable
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.addresses import Addresses
@@ -42,7 +57,7 @@ class Import:
     """One call of ImportJobs.
 
     ``placing``: a lock that all imports of the market share. ``new``: the rows that a
-    preview would have placed.
+    preview would have placed for the client of the request.
     """
 
     served: ServedMarket
@@ -57,9 +72,11 @@ class Import:
         request, served = self.call.request, self.served
         first, self.new = divmod(decode_page_token(request.page_token) or 0, MAX_ROWS + 1)
         setting = await served.read(self._setting)
-        listed = await self.reader.read(request.content)
+        listed = await self._orders()
         named = await asyncio.to_thread(identities, listed.orders, setting)
         response = pb.ImportJobsResponse(total_rows=len(listed.orders), ignored_columns=listed.ignored)
+        for key, heading in listed.headings.items():
+            response.columns.add(heading=heading, column=key)
         until_s = monotonic() + PAGE_S
         for index in range(first, len(listed.orders)):
             if response.rows and (len(response.rows) == PAGE_ROWS or monotonic() > until_s):
@@ -74,6 +91,26 @@ class Import:
             await asyncio.sleep(0)  # a preview of positions waits for nothing else
         return response
 
+    async def _orders(self) -> OrderList:
+        """Read the file with the client's columns. An import that places jobs remembers those of its request."""
+        request, caller, market = self.call.request, self.call.caller, self.served.market
+        if any(one.column and one.column not in COLUMNS for one in request.columns):
+            raise InvalidField("columns", f"each column must be empty or one of: {', '.join(COLUMNS)}")
+        known = queries.profile(market, request.client_id).columns
+        chosen = tuple((one.heading, one.column) for one in (*known, *request.columns))
+        listed = await self.reader.read(request.content, Naming(chosen, caller.role == "operator"))
+        if not request.preview:
+            if not listed.headings.keys() & {"address", "latitude"}:
+                raise unreadable(NO_ORDERS)
+            # In the next file, a column without a name can be anything.
+            named = [one for one in request.columns if not one.heading.removeprefix("#").isdigit()]
+            if named and named != known[-len(named) :]:
+                change = SetProfileRequest(person_id=request.client_id, columns=named)
+                await self.served.submit(Command(change, caller_id=caller.person_id, role=caller.role), lambda _: None)
+        if "client" in listed.headings:
+            return replace(listed, orders=list(_with_client_ids(listed.orders, market, request.client_id)))
+        return listed
+
     def _setting(self, market: Market) -> Setting:
         return Setting(queries.time_zone(market), queries.policy(market).currency_code, self.served.clock.now())
 
@@ -84,22 +121,26 @@ class Import:
         request, market = self.call.request, self.served.market
         row.spec.reference = order.cells.get("reference", "")[:64]
         row.spec.dropoff.label = order.cells.get("address", "")[:200]
+        if order.is_hidden:
+            row.status = pb.IMPORT_STATUS_SKIPPED
+            return
         if isinstance(identity, InvalidField):
             raise identity
-        job_id = market.derived_id("import", request.client_id, *identity)
+        row.client_id = order.cells.get("client", request.client_id)
+        job_id = market.derived_id("import", row.client_id, *identity)
         if (earlier := await self._job(job_id)) is not None:
             await self._repeat(row, order, earlier, setting)
             return
         await self._describe_job(row, order, setting)
         command = Command(
-            pb.PlaceJobRequest(client_id=request.client_id, spec=row.spec),
+            pb.PlaceJobRequest(client_id=row.client_id, spec=row.spec),
             item_id=job_id,
             identity=None if request.preview else self._request(job_id),
             caller_id=self.call.caller.person_id,
         )
         if request.preview:
             _show(row, await self.served.read_with_routes(lambda now: self._previewed(now, command)))
-            row.status, self.new = pb.IMPORT_STATUS_NEW, self.new + 1
+            row.status, self.new = pb.IMPORT_STATUS_NEW, self.new + (row.client_id == request.client_id)
             return
         async with self.placing:
             # Another call may have placed it meanwhile.
@@ -129,7 +170,7 @@ class Import:
                     row.matches.add(field=end, text=place.address, found=chosen.label)
                     place.CopyFrom(chosen)
         if not spec.HasField("pickup"):
-            profile = queries.profile(market, request.client_id)
+            profile = queries.profile(market, row.client_id)
             if not profile.HasField("place"):
                 raise InvalidField("pickup", "is required, because the client has no usual pickup", "NO_PICKUP")
             spec.pickup.CopyFrom(profile.place)
@@ -140,7 +181,8 @@ class Import:
                 row.matches.append(await self.addresses.locate_imported(end, place))
 
     def _previewed(self, market: Market, command: Command) -> job_pb.Job:
-        queries.check_open_jobs(market, command.request.client_id, self.new)
+        if command.request.client_id == self.call.request.client_id:
+            queries.check_open_jobs(market, command.request.client_id, self.new)
         job = self.served.preview(command)[0].job_placed.job
         return job_pb.Job(stops=job.stops, fare=job.fare)
 
@@ -155,7 +197,7 @@ class Import:
         if by_this_call:
             with suppress(InvalidField, WrongState):  # a repeated call reports the matches again
                 await self._describe_job(row, order, setting)
-        if job.client_id == request.client_id:  # otherwise the client has been erased since
+        if job.client_id == row.client_id:  # otherwise the client has been erased since
             _show(row, job)
         row.status = pb.IMPORT_STATUS_PLACED if by_this_call else pb.IMPORT_STATUS_ALREADY_IMPORTED
 
@@ -171,6 +213,22 @@ class Import:
             return False
         point = stops.point_of(place.position)
         return all(one_great_circle_m(*point, *other) > SAME_PLACE_M for other in stops.points_of(job))
+
+
+def _with_client_ids(orders: list[Order], market: Market, usual_id: str) -> Iterator[Order]:
+    """Yield the orders with the id of the client whom each names by id or by name, or else with ``usual_id``."""
+    ids = defaultdict[str, set[str]](set, {tidy(usual_id): {usual_id}})
+    for profile in queries.profiles(market).values():
+        for name in (profile.person_id, profile.display_name) if profile.roles != ["courier"] else ():
+            ids[tidy(name)].add(profile.person_id)
+    for order in orders:
+        name = order.cells.get("client", usual_id)
+        found = ids[tidy(name)]
+        try:
+            client_id = only(found & {name} or found, "client", "the id or name of one known client", "BAD_CLIENT")
+            yield replace(order, cells={**order.cells, "client": client_id})
+        except InvalidField as error:
+            yield replace(order, error=order.error or error)
 
 
 def _show(row: pb.ImportedRow, job: job_pb.Job) -> None:

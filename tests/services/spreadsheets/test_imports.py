@@ -27,7 +27,7 @@ from tests.support.addresses import ALDOSA, beside, index_of, write_villages
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
-NEW, PLACED, ALREADY, ERROR = pb.ImportStatus.values()[1:]
+NEW, PLACED, ALREADY, ERROR = pb.ImportStatus.values()[1:5]
 HEADER = ["Reference", "Adresse", "Pickup", "Phone"]
 SHOP, HOUSE, OTHER = "42.5, 1.5", "Carrer Major 7", "Carrer Major 5, Bixes"
 _numbers = count()

@@ -164,7 +164,7 @@ def with_long_text(length: int, cells: int) -> bytes:
 @pytest.mark.parametrize(
     ("content", "advice"),
     [
-        (b"colour,size\nred,1\n", 'name a column "address"'),
+        (b"colour\nred\n", 'name a column "address"'),
         (b'address,notes\nx,"open\ny,z\n', "quotation mark in row 2"),
         (b"address,Adresse\nx,y\n", "mean the same"),
         (b"address\n" + b"x\n" * 501, "at most 500"),

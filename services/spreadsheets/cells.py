@@ -1,0 +1,236 @@
+"""Read a cell as a person reads it, in English, French or German.
+
+Each reader has a grammar that must cover the whole text, and returns the set of its possible meanings. ``only`` accepts
+a cell that has exactly one. Readers expect the text that ``tidy`` returns.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from functools import cache
+from itertools import product
+from typing import NamedTuple, TypeVar
+from zoneinfo import ZoneInfo
+
+import phonenumbers
+from babel.core import get_global
+from babel.dates import get_day_names, get_month_names
+from babel.numbers import get_currency_name, get_currency_symbol
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.money import SYMBOLS, digits_of
+from services.spreadsheets.local_times import parse_time
+
+T = TypeVar("T")
+_LANGUAGES = ("en", "fr", "de")
+
+
+def tidy(text: str) -> str:
+    """Return a text in lower case, with plain spaces and dashes, and without invisible marks."""
+    visible = "".join(letter for letter in unicodedata.normalize("NFC", text) if unicodedata.category(letter) != "Cf")
+    return re.sub("[\u2010-\u2014\u2212]", "-", " ".join(visible.lower().split()))
+
+
+def only(meanings: set[T], column: str, wanted: str, reason: str) -> T:
+    """Return the one meaning of a cell. Otherwise raise InvalidField, which tells to write ``wanted``."""
+    if len(meanings) != 1:
+        raise InvalidField(column, f"has several meanings: write {wanted}" if meanings else f"must be {wanted}", reason)
+    return next(iter(meanings))
+
+
+def country_of(zone: ZoneInfo) -> str | None:
+    """Return the code of the country of a time zone, such as "DE"."""
+    code: str = get_global("zone_territories").get(get_global("zone_aliases").get(zone.key, zone.key), "")
+    return code if code in phonenumbers.SUPPORTED_REGIONS else None
+
+
+# --- Numbers
+
+_NUMBER = r"(?P<number>[0-9][0-9.,'’ ]{0,20}?)"
+# Thousands have their own separator, which is not the decimal sign.
+_NOTATIONS = [
+    re.compile(rf"([0-9]+|[1-9][0-9]{{0,2}}(?:[{group}][0-9]{{3}})+)(?:[{point}]([0-9]+))?")
+    for group, point in ((",", "."), (".", ","), (" ", ".,"), ("'’", ".,"))
+]
+GRAMS = {
+    **dict.fromkeys(("kg", "kgs", "kilo", "kilos", "kilogram", "kilograms", "kilogramm", "kilogrammes"), Decimal(1000)),
+    **dict.fromkeys(("g", "gr", "gram", "grams", "gramm", "gramme", "grammes"), Decimal(1)),
+    **dict.fromkeys(("lb", "lbs", "pounds"), Decimal("453.59237")),
+    "oz": Decimal("28.349523125"),
+    "t": Decimal(1_000_000),
+}
+
+
+def _numbers(text: str) -> set[Decimal]:
+    """Return the values of a number: "1.200" has two."""
+    matches = filter(None, (notation.fullmatch(text) for notation in _NOTATIONS))
+    return {Decimal(re.sub(r"\D", "", found[1]) + "." + (found[2] or "0")) for found in matches}
+
+
+def _whole(values: set[Decimal]) -> set[int]:
+    """Return the values if all are whole and fit a field. A price of "12.345" is no proof that it means thousands."""
+    return {int(value) for value in values} if all(value < 2**32 and value % 1 == 0 for value in values) else set()
+
+
+@cache
+def _currency(code: str) -> str:
+    """Return a pattern for the signs and names of a currency."""
+    signs = {code, SYMBOLS.get(code, code), *(get_currency_symbol(code, language) for language in _LANGUAGES)}
+    signs |= {letter for letter in "".join(signs) if unicodedata.category(letter) == "Sc"}
+    signs |= {get_currency_name(code, count, language) for count, language in product((1, 2), _LANGUAGES)}
+    return f"(?:{'|'.join(re.escape(tidy(sign)) for sign in signs)})"
+
+
+def amounts(text: str, currency_code: str) -> set[int]:
+    """Return the minor units of "12.50", "1.200,50 €", "EUR 12,-" or "4€50". A dash is no money."""
+    sign, digits = _currency(currency_code), digits_of(currency_code)
+    if found := re.fullmatch(rf"([0-9]{{1,9}})(?: ?{sign} ?|\.)([0-9]{{{digits}}})", text):
+        return {int(found[1] + found[2])}
+    figure = rf"(?:{_NUMBER}(?:(?P<point>[.,])--?)?|-)"
+    if not (found := re.fullmatch(rf"{sign} ?{figure}", text) or re.fullmatch(rf"{figure}(?: ?{sign})?", text)):
+        return set()
+    number = f"{found['number']}{found['point']}0" if found["point"] else found["number"] or "0"
+    return _whole({value.scaleb(digits) for value in _numbers(number)})
+
+
+def weights(text: str) -> set[int]:
+    """Return the grams of "2,5 kg" or "500 g". A number without a unit is in kilograms."""
+    found = re.fullmatch(rf"{_NUMBER} ?(?P<unit>{'|'.join(GRAMS)})?", text)
+    grams = {value * GRAMS[found["unit"] or "kg"] for value in _numbers(found["number"])} if found else set()
+    return _whole({value.to_integral_value() for value in grams})
+
+
+def counts(text: str) -> set[int]:
+    """Return the number of parcels in "2", "2x" or "2 colis"."""
+    found = re.fullmatch(rf"{_NUMBER} ?(?:x|parcels?|packages?|pcs?\.?|colis|pakete?|stück|stk\.?)?", text)
+    return _whole(_numbers(found["number"])) - {0} if found else set()
+
+
+def degrees(text: str) -> set[float]:
+    """Return the value of a latitude or longitude."""
+    return {float(text.replace(",", "."))} if re.fullmatch(r"[+-]?[0-9]{1,3}([.,][0-9]+)?", text) else set()
+
+
+def phones(text: str, country: str | None) -> set[str]:
+    """Return the text if it is one whole number that a courier in ``country`` can dial. No digit is ever added."""
+    if not re.fullmatch(r"\(?\+?[0-9][0-9 ()./-]{2,30}", text):
+        return set()
+    if country is None and "+" not in text:
+        return {text}
+    with suppress(phonenumbers.NumberParseException):
+        number = phonenumbers.parse(text, country)
+        national = phonenumbers.national_significant_number(number)
+        prefix = phonenumbers.ndd_prefix_for_region(country or "", True) or ""
+        # A spreadsheet that takes the text for a number drops its 0 or its +.
+        clipped = (national if prefix == "0" else "", f"{number.country_code}{national}" if prefix != "1" else "")
+        if phonenumbers.is_possible_number(number) and re.sub(r"[^0-9+]", "", text) not in clipped:
+            return {re.sub(r"^\((\+[0-9]+)\)", r"\1", text)}
+    return set()
+
+
+# --- Dates and times
+
+
+class Moment(NamedTuple):
+    """What a cell says about a time. ``clock`` has a time zone only if the cell names one."""
+
+    day: date | None
+    clock: time | None
+
+
+_DAY, _MONTH, _YEAR = r"(?P<day>\d\d?)", r"(?P<month>\d\d?)", r"(?P<year>\d{4}|\d\d)"
+_NAME = r"(?P<month>[^\W\d]+)\.?"
+_DATES = [
+    re.compile(rf"(?:(?P<weekday>[^\W\d]+)\.?,? )?{form}(?:(?:t|, ?| )(?:at |à |um )?(?P<clock>.+))?")
+    for form in (
+        rf"(?P<year>\d{{4}})[-/.]{_MONTH}[-/.]{_DAY}",
+        rf"(?P<year>\d{{4}}) {_NAME} {_DAY}",
+        rf"{_DAY}\. ?{_MONTH}\. ?{_YEAR}",
+        rf"{_DAY}(?P<either>/){_MONTH}/{_YEAR}",
+        rf"{_DAY}(?P<either>-){_MONTH}-(?P<year>\d{{4}})",
+        rf"{_DAY}(?:\.|er|st|nd|rd|th)?[ -]{_NAME},?[ -](?P<year>\d{{4}})",
+        rf"{_NAME} {_DAY}(?:st|nd|rd|th)?,? (?P<year>\d{{4}})",
+    )
+]
+# "0.25" is no clock time: it is how a spreadsheet stores 06:00.
+_CLOCK = re.compile(
+    r"(?!0\.\d+$)(?P<hour>[01]?[0-9]|2[0-3])(?:(?:[:.]| ?h ?| uhr )(?P<minute>[0-5][0-9])(?::[0-5][0-9](?:\.\d+)?)?)?"
+    r" ?(?:h|heures?|uhr|(?P<half>[ap])\.?m\.?)?"
+)
+# A time with its zone. In "2027-01-05 08:00-10:00", the dash begins no offset.
+_ZONED = re.compile(r".*:\d\d(\.\d+)? ?([ap]m )?(z|[a-z]{3,5}|\+[\d:]+)|.*(\dt[\d:.]+|:\d\d:[\d.]+ ?)-\d\d(:?\d\d)?")
+_WINDOW = re.compile(
+    r"(?:from |de |von )?([^-]{1,20}?)(?: ?- ?| (?:to|until|à|bis) )([^-]{1,20})"
+    r"|(?:between|entre|zwischen) (.{1,20}) (?:and|et|und) (.{1,20})"
+)
+_MIDNIGHT = re.compile(r"24(?:[:.h]00(?::00)?)? ?(?:h|uhr)?|midnight|minuit|mitternacht")
+# An end before its start is on the next day, if it is then at most this much later. "16:00-14:00" is a mistake.
+NIGHT = timedelta(hours=12)
+
+
+def _named(word: str, *, is_month: bool) -> set[int]:
+    """Return the months, or the days of the week, whose name begins with a word."""
+    names = ((get_month_names if is_month else get_day_names)("wide", locale=language) for language in _LANGUAGES)
+    return {number for some in names for number, name in some.items() if name.lower().startswith(word)}
+
+
+def _days(found: re.Match[str], country: str | None) -> set[date]:
+    """Return the dates of a match of _DATES. If both orders give a date, the month comes first only in the USA."""
+    year, day = int(found["year"]) + 2000 * (len(found["year"]) == 2), int(found["day"])
+    days = set()
+    for month in {int(found["month"])} if found["month"].isdigit() else _named(found["month"], is_month=True):
+        is_swapped = "either" in found.groupdict() and (day <= 12 if country == "US" else month > 12)
+        with suppress(ValueError):
+            days.add(date(year, day, month) if is_swapped else date(year, month, day))
+    return {one for one in days if not found["weekday"] or one.weekday() in _named(found["weekday"], is_month=False)}
+
+
+def clocks(text: str, *, is_end: bool = False, has_halves: bool = False) -> set[time]:
+    """Return the times of "14:30", "14h30" or "2.30 pm". An early hour such as "3:00" can also mean the afternoon.
+
+    ``is_end``: it can be 24:00, which gives 00:00. ``has_halves``: its writer counts 12 hours.
+    """
+    if not (found := _CLOCK.fullmatch("12 pm" if text in ("noon", "midi") else text)):
+        return {time()} if is_end and _MIDNIGHT.fullmatch(text) else set()
+    hour, minute = int(found["hour"]), int(found["minute"] or 0)
+    early, late = time(hour % 12, minute), time(hour % 12 + 12, minute)
+    if found["half"]:
+        return {late} if found["half"] == "p" and hour else {early} if found["half"] == "a" and hour <= 12 else set()
+    is_open = 1 <= hour <= 12 if has_halves else re.fullmatch(r"[1-7]|[1-5](?![0-9]| ?h).*", text)
+    return {early, late} if is_open else {time(hour, minute)}
+
+
+def moments(text: str, zone: ZoneInfo, *, is_end: bool = False) -> set[Moment]:
+    """Return the meanings of a date, a time of day, or both. A date needs its year, so that it never changes."""
+    if not (found := next(filter(None, (form.fullmatch(text) for form in _DATES)), None)):
+        return {Moment(None, clock) for clock in clocks(text, is_end=is_end)}
+    if _ZONED.fullmatch(text) and (whole := parse_time(text.upper(), None, zone)):
+        return {Moment(whole.date(), whole.timetz())}
+    times = clocks(found["clock"]) if found["clock"] else (None,)
+    return {Moment(day, clock) for day in _days(found, country_of(zone)) for clock in times}
+
+
+def _length(window: tuple[time, time]) -> timedelta:
+    return (datetime.combine(date.min, window[1]) - datetime.combine(date.min, window[0])) % timedelta(days=1)
+
+
+def windows(text: str) -> set[tuple[time, time]]:
+    """Return the start and end of "14:00-16:00", "de 14h à 16h", "6-8pm" or "22:00-01:00"."""
+    if not (found := _WINDOW.fullmatch(text)):
+        return set()
+    first, last = filter(None, found.groups())
+    has_halves = bool(re.search(r"[ap]\.?m", text))
+    pairs = product(clocks(first, has_halves=has_halves), clocks(last, is_end=True, has_halves=has_halves))
+    possible = {
+        (start, end)
+        for start, end in pairs
+        if start < end or (start > end and (end == time() or _length((start, end)) <= NIGHT))
+    }
+    # One "am" or "pm" serves both ends. But "06:00" can count 24 hours, and some people write "12am" for noon.
+    if has_halves and not re.match("0", first) and not re.match("12.*a", last):
+        return set(sorted(possible, key=_length)[:1])
+    return possible

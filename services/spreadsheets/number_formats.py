@@ -1,0 +1,66 @@
+"""Show the value of a cell in its number format (ECMA-376, part 1, 18.8.31).
+
+The viewer's language decides on separators and on the order of a date. So the text has a decimal point, no thousands
+separator, and dates in ISO 8601.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import date, datetime, time, timedelta
+from decimal import ROUND_HALF_UP, Decimal
+
+_TOKEN = re.compile(r'"[^"]*"|\[[^]]*]|[\\_*].|general|.', re.IGNORECASE)
+_SECTION = re.compile(r'((?:"[^"]*"|\\.|[^;"\\])*);')
+_DIGITS = ("0", "#", "?")
+# Among the codes of a format: conditions, exponents, fractions, scaling by thousands, and a second decimal point.
+_UNSUPPORTED = re.compile(r"\[[<>=]|[eE][+-]|\?/|[0#?],(?![0#?])|\..*\.")
+
+
+def shown(value: object, number_format: str = "General") -> str | None:
+    """Return the text of a value, or None if its format is not supported."""
+    match value:
+        case bool() | str():
+            return str(value).strip()
+        case int() | float():
+            return _number(Decimal(f"{value:.15g}" if isinstance(value, float) else value), number_format)
+        case timedelta():  # the format [h]:mm
+            return "{:02}:{:02}".format(*divmod(value // timedelta(minutes=1), 60))
+        case time():
+            return f"{value:%H:%M}" if "h" in number_format.lower() else None
+        case datetime() if value.time() != time() and "h" in number_format.lower():
+            return f"{value:%Y-%m-%d %H:%M}"
+    return f"{value:%Y-%m-%d}" if isinstance(value, date) else ""
+
+
+def _number(value: Decimal, number_format: str) -> str | None:
+    # The sections are for positive numbers, negative numbers and zero. Red or brackets become a minus sign.
+    sections = _SECTION.findall(f"{number_format or 'General'};")
+    tokens = _TOKEN.findall(sections[2 if value == 0 and len(sections) > 2 else 0])
+    if _UNSUPPORTED.search("".join(token[:2] for token in tokens if token[0] not in '"\\_*')):
+        return None
+    size, point = abs(value) * 100 ** tokens.count("%"), [*tokens, "."].index(".")
+    slots = [index for index, token in enumerate(tokens) if token in _DIGITS]
+    before, after = [index for index in slots if index < point], [index for index in slots if index > point]
+    rounded = size.scaleb(len(after)).to_integral_value(ROUND_HALF_UP).scaleb(-len(after))
+    whole, _, fraction = f"{rounded:f}".partition(".")
+    whole, fraction = whole.lstrip("0"), fraction.rstrip("0")
+    texts = [_literal(token, size) for token in tokens]
+    for index in reversed(before):
+        # The first slot takes all digits that are left.
+        whole, digits = ("", whole) if index == before[0] else (whole[:-1], whole[-1:])
+        texts[index] = digits or texts[index]
+    for index, digit in zip(after, fraction, strict=False):
+        texts[index] = digit
+    if after:
+        texts[point] = whole + "." * any(texts[index] for index in after)
+    return "-" * (value < 0) + "".join(texts).strip()
+
+
+def _literal(token: str, size: Decimal) -> str:
+    """Return what a part of a format shows unless a digit takes its place."""
+    if token.lower() in ("general", "@"):
+        return f"{size:.7f}".rstrip("0").rstrip(".")
+    if token.startswith("[$"):  # a currency and its language, such as [$€-407]
+        return token[2:-1].partition("-")[0]
+    return "" if token[0] in "[_*#?," else token.strip('"').removeprefix("\\")
