@@ -6,6 +6,8 @@ from typing import Any
 from uuid import uuid4
 
 from gig.v1 import operations_service_pb2 as pb
+from gig.v1.job_pb2 import Job
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from tests.support.signing import caller
 
 ABOUT_COURIERS = ("SEND_NOTICE", "END_SHIFT", "ADJUST_PAY")
@@ -19,6 +21,18 @@ async def intervene(operations: Any, kind: str, item_id: str, **fields: Any) -> 
     (result,) = (await operations.Intervene(request, metadata=caller("operator", "olu"))).results
     assert not result.error, result.error
     return result
+
+
+async def move_stop(jobs: Any, job: Job, stop_id: int, place: Any) -> Job:
+    """Let the operator olu move a stop, and return the job."""
+    about, olu = (
+        {"request_id": uuid4().hex, "client_id": job.client_id, "job_id": job.job_id},
+        caller("operator", "olu"),
+    )
+    quoted = await jobs.QuoteChange(
+        QuoteChangeRequest(**about, moved_stop={"stop_id": stop_id, "place": place}), metadata=olu
+    )
+    return (await jobs.ChangeJob(ChangeJobRequest(**about, change_id=quoted.change.change_id), metadata=olu)).job
 
 
 def agreed(courier_id: str, **fields: Any) -> pb.Assignment:

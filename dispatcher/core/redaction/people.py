@@ -59,7 +59,7 @@ NAMES_NO_ONE = complete(
             *("planned_job_ids", "newly_planned_job_ids"),
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
             *("name", "description", "parameter", "source", "tag", "word", "skills", "network", "currency_code"),
-            *("documents", "obstacles"),
+            *("documents", "obstacles", "delays"),
             *("device_id", "roles"),
             *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.

@@ -22,7 +22,7 @@ from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.choice import market_of
 from tests.support.addresses import ALDOSA, BIXES, beside
 from tests.support.hand_market import hand_market
-from tests.support.interventions import intervene
+from tests.support.interventions import move_stop
 from tests.support.signing import WALLET
 
 HOUSE, HOSPITAL = "7 Carrer Major", "hospital vell"
@@ -40,9 +40,8 @@ async def test_orders_stops_changes_corrections_and_series_take_addresses(rider,
     assert [stop.place.label for stop in job.stops[1:-1]] == ["Hauptstraße 12, Aldosa", "Not on the map"]
     change = await rider.quote_change(job, dropoff="Carrer Major 5, Bixes")
     assert point(change.stops[-1].place) == beside(BIXES, 0.2, 1)
-    correction = {"stop_id": job.stops[0].stop_id, "place": {"address": "Carrer Major 7a"}}
-    corrected = await intervene(market.operations, "CHANGE_STOP", job.job_id, change=correction)
-    assert point(corrected.job.stops[0].place) == beside(ALDOSA, 0.2, 3)
+    corrected = await move_stop(market.jobs, job, job.stops[0].stop_id, {"address": "Carrer Major 7a"})
+    assert point(corrected.stops[0].place) == beside(ALDOSA, 0.2, 3)
     first = datetime.fromtimestamp(market.clock.now() // 1_000_000, UTC) + timedelta(days=2)
     daily = Recurrence(rule="FREQ=DAILY", time_zone="UTC")
     series = await rider.create_series(ride(HOUSE, HOSPITAL, pickup_after=first), daily)

@@ -19,12 +19,12 @@ from typer.testing import CliRunner
 from dispatcher.core.messages import fields_below
 from dispatcher.core.redaction import people_in
 from dispatcher.core.redaction.people import NAMES_PEOPLE
-from dispatcher.market.job_model.stops import DROPOFF_ID
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import page_service_pb2 as page_pb
 from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from gig.v1.operations_service_pb2 import InterveneRequest
 from services.calls.access import PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID, ROLES
@@ -192,12 +192,9 @@ def assignment(courier_id: str) -> dict[str, Any]:
 
 def interventions(dealings: dict[str, str]) -> list[dict[str, Any]]:
     """Return the fields of a request for each kind of intervention whose result has a job or a courier."""
-    place = {"position": {"latitude": 35.02, "longitude": 150.0}}
-    change = {"stop_id": DROPOFF_ID, "accept_late": True, "place": place}
     kinds: dict[str, dict[str, Any]] = {
         "ASSIGN_JOB": {"job_ids": [dealings["waiting"]]} | assignment("audited-ed"),
         "CANCEL_JOB": {"job_ids": [dealings["seen"]]},
-        "CHANGE_STOP": {"job_ids": [dealings["job"]], "change": change},
         "COMPLETE_JOB": {"job_ids": [dealings["job"]], "completion": {"step": "PROGRESS_STEP_ARRIVED"}},
         "END_SHIFT": {"courier_ids": ["audited-fy"]},
         "HAND_OVER_JOB": {"job_ids": [dealings["aboard"]]} | assignment("audited-io"),
@@ -231,8 +228,18 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
     }[path.partition("/")[2]]
 
 
+async def edit_request(path: str, reader: str, job_id: str, jobs: Any) -> Message:
+    """Return a request that asks for the price of an edit, or that accepts it."""
+    about = {"request_id": f"audit-{reader}", "client_id": "audited-ann", "job_id": job_id}
+    request = QuoteChangeRequest(**about, dropoff={"details": {"instructions": reader}})
+    if path == "JobService/QuoteChange":
+        return request
+    quoted = await jobs.QuoteChange(request, metadata=caller("operator", "olu"))
+    return ChangeJobRequest(**about, change_id=quoted.change.change_id)
+
+
 async def request_for(
-    path: str, role: str, reader: str, dealings: dict[str, str], oversight: Any
+    path: str, role: str, reader: str, dealings: dict[str, str], oversight: Any, jobs: Any
 ) -> tuple[Message, set[str]]:
     """Return a request that is answered with data about others, and the ids of these people."""
     request = GetMessageClass(METHODS[path].input_type)()
@@ -275,6 +282,8 @@ async def request_for(
     if path in ("JobService/QuoteJob", "JobService/PlaceJob"):
         order = type(request)(request_id=f"audit-{reader}", client_id="audited-shop", spec=spec((-61, 0), (-61.01, 0)))
         return order, {"audited-shop"}
+    if path in ("JobService/QuoteChange", "JobService/ChangeJob"):
+        return await edit_request(path, reader, dealings["job"], jobs), {"audited-ann"}
     if path == "JobService/ImportJobs":
         return type(request)(request_id=f"audit-{reader}", client_id="audited-shop", content=b"to\nx"), {"audited-shop"}
     if path == "PageService/ReplayPicture":
@@ -332,7 +341,9 @@ def first_line(server, path: str, role: str, reader: str, body: bytes) -> None:
         assert answer.readline()
 
 
-async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel, oversight, dealings, name) -> None:
+async def test_every_privileged_read_of_the_table_is_on_the_log(
+    server, channel, oversight, jobs, dealings, name
+) -> None:
     """Covers methods that are added later: each must state whom it is about, and have a request here.
 
     Repeated commands count too: their answer can hold what others have written since.
@@ -341,7 +352,7 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
     listed = {path for path, rule in RULES.items() if rule.about is About.LISTED}
     for number, (path, role) in enumerate(AUDITED):
         reader = f"{name}-{number}"
-        request, about = await request_for(path, role, reader, dealings, oversight)
+        request, about = await request_for(path, role, reader, dealings, oversight, jobs)
         if path in listed and not path.startswith("OperationsService/"):
             about = set()
         about |= await received(channel, path, role, reader, request)
@@ -359,6 +370,8 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
             and METHOD_TABLE[path].serving.for_pages
             and role in METHOD_TABLE[path].access.all
         ):
+            if path == "JobService/ChangeJob":  # a quote holds only once
+                request = await edit_request(path, f"{reader}-page", dealings["job"], jobs)
             body, asked = MessageToJson(request).encode(), f"api/{path}"
             await asyncio.to_thread(first_line, server, asked, role, f"{reader}-page", body)
             expected[f"{reader}-page"] = (path, about)

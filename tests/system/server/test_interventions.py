@@ -8,7 +8,7 @@ from gig.v1 import courier_service_pb2, job_pb2, job_service_pb2, pay_service_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.operations_service_pb2 import JobSelection
-from tests.support.interventions import agreed, intervene
+from tests.support.interventions import agreed, intervene, move_stop
 from tests.support.signing import caller
 from tests.support.steps import serve
 from tests.support.stream import place_request
@@ -57,15 +57,14 @@ async def test_a_courier_who_agreed_on_the_phone_gets_the_job_in_the_app(
     assert any("You agreed: on the phone" in message.notice.text for message in received)
 
 
-async def test_a_courier_gets_the_corrected_place_at_once(jobs, operations, connect, name, island) -> None:
+async def test_a_courier_gets_the_corrected_place_at_once(jobs, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
     placed = (await jobs.PlaceJob(place_request(name, island))).job
     await bo.accept((await bo.offer()).offer_id)
     place = placed.stops[-1].place
     place.label = "back door"
-    change = pb.StopChange(stop_id=placed.stops[-1].stop_id, place=place, accept_late=True)
-    await intervene(operations, "CHANGE_STOP", placed.job_id, change=change)
+    await move_stop(jobs, placed, placed.stops[-1].stop_id, place)
     await bo.until(lambda message: message.HasField("job") and message.job.stops[-1].place.label == "back door")
 
 

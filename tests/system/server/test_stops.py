@@ -11,7 +11,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb
-from tests.support.interventions import intervene
+from tests.support.interventions import move_stop
 from tests.support.kit import place_at, stop
 from tests.support.steps import export, refused
 from tests.support.stream import CourierClient, place_request
@@ -70,7 +70,7 @@ async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
 
 
 async def test_a_corrected_address_keeps_the_code_cash_and_contact_after_nobody_was_there(
-    jobs, operations, connect, name, island
+    jobs, connect, name, island
 ) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
@@ -78,8 +78,7 @@ async def test_a_corrected_address_keeps_the_code_cash_and_contact_after_nobody_
     placed = await picked_up(jobs, bo, place_request(name, island, kind=types_pb2.JOB_KIND_DELIVERY, **order))
     door, right_place = placed.stops[-1], place_at(beside(island, 3))
     await report(bo, placed.job_id, door.stop_id, "FAILED", nobody_there=True)
-    change = {"stop_id": door.stop_id, "place": right_place, "accept_late": True}
-    await intervene(operations, "CHANGE_STOP", placed.job_id, change=change)
+    await move_stop(jobs, placed, door.stop_id, right_place)
     again = (await job_of(jobs, placed.job_id)).stops[-1]
     assert (again.place, again.details) == (right_place, door.details)
     assert (again.code, again.collect_minor_units) == (door.code, 900)

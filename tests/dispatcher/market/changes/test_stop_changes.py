@@ -84,7 +84,7 @@ def test_a_stop_that_the_courier_has_reached_stays(steps, stop) -> None:
     bench.assign()
     for step in steps:
         bench.progress(step)
-    with pytest.raises(WrongState, match="already reached|only jobs that are in progress"):
+    with pytest.raises(WrongState, match=r"already reached|only jobs that are in progress"):
         move(bench, FARTHER, stop)
 
 

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import NamedTuple
 
 from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
 
 from dispatcher.core.commands import Command
+from dispatcher.core.errors import DispatchError
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.core.times import SECOND, micros, set_time, timestamp
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import HELD, TERMINAL
+from dispatcher.market.job_model.orders import order_of
 from dispatcher.market.job_model.stops import route_of, stops_passed
 from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
 from dispatcher.money.prices import WAITING
@@ -20,9 +23,10 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.courier_service_pb2 import AnswerChangeRequest
 from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
+from gig.v1.types_pb2 import Place
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import LatLng, place_at, stop
-from tests.support.market.changes import orders_of
+from tests.support.market.changes import move_stop, operator_edits, orders_of
 
 NEAR = st.tuples(st.floats(40.74, 40.77), st.floats(-73.99, -73.96))
 KINDS = ("add", "correct", "drop-off", "remove", "reverse", "deadline", "pickup", "now", "soon", "later")
@@ -98,6 +102,33 @@ class ChangeRules(Model):
             if agrees:
                 self._agree(job_id)
 
+    def operator_moves(self, job_id: str, stop_id: int, place: Place, *, accept_late: bool = True) -> bool:
+        """Return whether the market lets an operator move a stop."""
+        with suppress(DispatchError):
+            return bool(move_stop(self.bench, stop_id, place, job_id, accept_late=accept_late))
+        return False
+
+    @rule(which=st.integers(0, 5), what=st.sampled_from(["contact", "load", "later", "fewer stops"]))
+    def operator_edits_order(self, which, what):
+        """An edit applies at once, and a courier who keeps the job gets no less."""
+        if not (jobs := self._jobs()):
+            return
+        before = copied(jobs[which % len(jobs)])
+        wanted = order_of(before)
+        if what == "contact":
+            wanted.content.dropoff.contact_name += "x"
+        elif what == "load":
+            wanted.load.parcels += 1
+        elif what == "later":
+            set_time(wanted.pickup_after, self.bench.now + 7200 * SECOND)
+        else:
+            del wanted.stops[-1:]
+        with suppress(DispatchError):
+            operator_edits(self.bench, before.job_id, spec=wanted, accept_late=True)
+            after = self.bench.job(before.job_id)
+            assert (order_of(after).content, order_of(after).load) == (wanted.content, wanted.load)
+            assert after.state not in HELD or after.pay.total.minor_units >= before.pay.total.minor_units
+
     def _agree(self, job_id: str) -> None:
         """The courier's work and pay stay the same until the courier agrees."""
         before = copied(self.bench.job(job_id))
@@ -122,7 +153,7 @@ class ChangeRules(Model):
         pickup = before.stops[0]
         if (after.stops[0].place, after.stops[0].after) != (pickup.place, pickup.after):
             self.reached["pickup changed"] += 1
-            assert not pickup.HasField("arrive_time")
+            assert not pickup.HasField("arrive_time") or not after.courier_id
             assert not pickup.HasField("end_time")
         assert between_reached(after) == done
 

@@ -195,12 +195,7 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
         interventions = [
             *[intervention("assign_job", job.job_id, assignment=assignment, **BY_OPERATOR)] * 3,
             intervention("reassign_job", job.job_id, assignment=assignment, **BY_OPERATOR),
-            intervention(
-                "change_stop",
-                job.job_id,
-                change={"stop_id": stop_id, "place": place_at(near(chance)), "accept_late": True},
-                **BY_OPERATOR,
-            ),
+            place_at(near(chance)),
             *[intervention("hand_over_job", job.job_id, assignment=agreed, **BY_OPERATOR)] * 3,
             Command(payment_of(account, **BY_OPERATOR)),
             intervention("complete_job", job.job_id, **BY_OPERATOR),
@@ -213,7 +208,10 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
             intervention("unassign_job", job.job_id, **BY_OPERATOR),
             intervention("cancel_job", job.job_id, **BY_OPERATOR),
         ]
-        self._try(chance.choice(interventions))
+        if isinstance(chosen := chance.choice(interventions), Command):
+            self._try(chosen)
+        else:
+            self.operator_moves(job.job_id, stop_id, chosen)
 
     def _circumstances_change(self, chance: Random) -> None:
         what = chance.choice(["zones", "block", "time", "time"])

@@ -20,19 +20,21 @@ from gig.v1 import events_pb2, job_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.operations_service_pb2 import AdmitCourierRequest, Assignment
 from tests.support.kit import Bench, call_by, intervention, place_at
+from tests.support.market.changes import move_stop
 from tests.support.market.offers import offered
 from tests.support.market.scheduling import reserved, scheduling
 
 REASON = "the restaurant has closed"
 OLU = {"operator_id": "olu", "reason": REASON}
-CANCEL = intervention("cancel_job", "job", **OLU)
-MOVE = intervention(
-    "change_stop",
-    "job",
-    change={"stop_id": DROPOFF_ID, "place": place_at((40.77, -73.96)), "accept_late": True},
-    **OLU,
-)
 TO_ED = Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+
+
+def move(bench: Bench) -> list:
+    return move_stop(bench, DROPOFF_ID, place_at((40.77, -73.96)), accept_late=True, reason=REASON)
+
+
+def unassign(bench: Bench) -> list:
+    return bench.do(intervention("unassign_job", "job", **OLU))
 
 
 def cancel(bench: Bench, job_id: str = "job", **more: object) -> list:
@@ -94,11 +96,9 @@ def informed(events: list) -> list[str]:
     return sorted(key.person_id for event in events if event.HasField("operator_acted") for key in decisions_of(event))
 
 
-@pytest.mark.parametrize(
-    "command", [CANCEL, MOVE, intervention("unassign_job", "job", **OLU)], ids=lambda command: type(command).__name__
-)
-def test_each_courier_of_a_wave_who_loses_the_offer_sees_the_decision(command: Command) -> None:
-    assert informed(offered().do(command)) == ["ann", "bo", "cy", "di"]
+@pytest.mark.parametrize("act", [cancel, move, unassign])
+def test_each_courier_of_a_wave_who_loses_the_offer_sees_the_decision(act) -> None:
+    assert informed(act(offered())) == ["ann", "bo", "cy", "di"]
 
 
 def test_couriers_who_lose_an_offer_to_the_operators_choice_see_the_decision() -> None:
@@ -106,12 +106,12 @@ def test_couriers_who_lose_an_offer_to_the_operators_choice_see_the_decision() -
     assert informed(events) == ["ann", "bo", "cy", "di", "ed"]
 
 
-@pytest.mark.parametrize("command", [CANCEL, MOVE], ids=lambda command: type(command).__name__)
-def test_a_courier_who_has_reserved_the_job_sees_the_decision(command: Command) -> None:
+@pytest.mark.parametrize("act", [cancel, move])
+def test_a_courier_who_has_reserved_the_job_sees_the_decision(act) -> None:
     bench = Bench(scheduling())
     bench.online()
     reserved(bench)
-    assert informed(bench.do(command)) == ["ann", "bo"]
+    assert informed(act(bench)) == ["ann", "bo"]
 
 
 def test_spaces_are_no_reason() -> None:
