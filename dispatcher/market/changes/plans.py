@@ -25,7 +25,7 @@ Broken = tuple[str, str]
 
 
 def changed_plan(
-    state: MarketState, before: job_pb.Job, job: job_pb.Job, moved: PositionDelta, now_us: int, *, anew: bool
+    state: MarketState, before: job_pb.Job, job: job_pb.Job, moved: PositionDelta, now_us: int, *, anew: bool = False
 ) -> Plan:
     """Return the best plan of the courier who holds a job, with the violations that a change causes or worsens.
 
