@@ -157,6 +157,11 @@ class Setting:
     currency_code: str
     now_us: int
 
+    @property
+    def today(self) -> date:
+        """The date in the market."""
+        return datetime.fromtimestamp(self.now_us // SECOND, self.zone).date()
+
 
 _TIMES = ("pickup_after", "pickup_before", "deliver_after", "deliver_before")
 _POSITION = re.compile(r"(-?\d+(?:\.\d+)?) ?[,; ] ?(-?\d+(?:\.\d+)?)")
@@ -281,7 +286,7 @@ def _day(moments: Mapping[str, Moment]) -> date | None:
 def _times(cells: Cells, setting: Setting) -> dict[str, int]:
     """Return the times of an order in microseconds, by key. A time without a date is on the order's day, or today."""
     zone, now_us = setting.zone, setting.now_us
-    moments, today = _moments(cells, zone), datetime.fromtimestamp(now_us // SECOND, zone).date()
+    moments, today = _moments(cells, zone), setting.today
     day, times = _day(moments) or today, {}
     dated = next((key for key, moment in moments.items() if moment.day), "date")
     if day < today:
@@ -343,6 +348,13 @@ def identities(orders: Sequence[Order], setting: Setting) -> list[tuple[str, ...
             text = f"is also in row {same[same[0] == orders[index].row]}: give each order its own, or delete one row"
             found[index] = InvalidField("reference", text, "REFERENCE_REPEATED")
     return found
+
+
+def twin_of(identity: tuple[str, ...], today: date) -> tuple[str, ...]:
+    """Return the identity of an order without today's date, or that of an undated reference with it."""
+    if identity[0] == "reference":
+        return (*identity[:2], {str(today): "", "": str(today)}.get(identity[2], identity[2]), *identity[3:])
+    return tuple(part.replace(f"={today} ", "=None ") for part in identity if part != f"date={today} ")
 
 
 def _identity(order: Order, setting: Setting) -> tuple[str, ...]:

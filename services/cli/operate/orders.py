@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from datetime import tzinfo
+from datetime import datetime, tzinfo
 from pathlib import Path
 from typing import Annotated
 
@@ -113,9 +113,10 @@ def import_jobs(
     kind: Kind = "",
     column: Annotated[list[str] | None, _option("What a column is, such as Due=cash. Repeatable.", "NAME=KIND")] = None,
     preview: Preview = False,
+    apply_changes: Annotated[bool, typer.Option("--apply-changes", help="Change the jobs whose rows differ.")] = False,
     as_json: options.Json = False,
 ) -> None:
-    """Place a job for each row of a spreadsheet. Rows that were imported before are skipped.
+    """Place a job for each row of a spreadsheet. Rows that were imported before are compared with their jobs.
 
     The first row names the columns: address, and optionally reference, pickup, contact, phone, notes, date,
     pickup from, pickup by, deliver from, deliver by, parcels, weight, goods, cash, proof and client.
@@ -127,6 +128,7 @@ def import_jobs(
         client_id=client,
         content=file.read_bytes(),
         preview=preview,
+        apply_changes=apply_changes,
         kind=finding.value_of(types_pb.JobKind, "--kind", kind),
     )
     for heading, _, key in (text.rpartition("=") for text in column or ()):
@@ -156,6 +158,9 @@ _STATUSES = {
     pb.IMPORT_STATUS_NEW: "new",
     pb.IMPORT_STATUS_PLACED: "placed",
     pb.IMPORT_STATUS_ALREADY_IMPORTED: "already imported",
+    pb.IMPORT_STATUS_DIFFERS: "different",
+    pb.IMPORT_STATUS_CHANGED: "changed",
+    pb.IMPORT_STATUS_CHANGE_ASKED: "waiting for the courier",
     pb.IMPORT_STATUS_ERROR: "not placed",
     pb.IMPORT_STATUS_SKIPPED: "hidden and skipped",
 }
@@ -175,6 +180,9 @@ def _print(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
         )
     print_table(table)
     for row in result.rows:
+        for one in row.differences:
+            old, new = (_value(one.field, text, row.fare.currency_code, zone) for text in (one.old, one.new))
+            typer.echo(f'Row {row.row}: {one.field.replace("_", " ")}: "{old}" in the job, "{new}" in the file.')
         for match in row.matches:
             if match.approximate:
                 typer.echo(f'Row {row.row}: the map lacks the house "{match.text}". The job uses {match.found}.')
@@ -183,6 +191,8 @@ def _print(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
     counts = Counter(row.status for row in result.rows)
     summary = ", ".join(f"{counts[status]} {name}" for status, name in _STATUSES.items() if counts[status])
     typer.echo(f"{plural(len(result.rows), 'order')}: {summary}.")
+    if counts[pb.IMPORT_STATUS_DIFFERS]:
+        typer.echo("To change the jobs that differ, import the file with --apply-changes.")
     if result.ignored_columns:
         typer.echo(f"Unknown columns, not imported: {', '.join(result.ignored_columns)}", err=True)
     for row in result.rows:
@@ -202,6 +212,15 @@ def _understood(row: pb.ImportedRow, zone: tzinfo) -> str:
     if spec.load.weight_grams:
         lines.append(f"{spec.load.weight_grams / 1000:g} kg")
     return "\n".join(lines)
+
+
+def _value(key: str, text: str, currency_code: str, zone: tzinfo) -> str:
+    """Return a value of a RowDifference for people."""
+    if key == "cash":
+        return money.text(int(text), currency_code)
+    if text and key.endswith(("_after", "_before")):
+        return f"{datetime.fromisoformat(text).astimezone(zone):%Y-%m-%d %H:%M}"
+    return f"{int(text) / 1000:g} kg" if key == "weight" else text
 
 
 def label_of(place: types_pb.Place) -> str:

@@ -1,4 +1,4 @@
-"""Place the jobs of a spreadsheet, each of them once.
+"""Place the jobs of a spreadsheet, each of them once, and correct them when it is sent again.
 
 The id of a job derives from its client and the identity of its row. So the market and its tables know every row that
 was ever imported, and no further record is needed.
@@ -9,27 +9,29 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from time import monotonic
 
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import ClientLimitReached, DispatchError, InvalidField, UnclearAddress, WrongState
+from dispatcher.core.errors import ClientLimitReached, DispatchError, InvalidField, NotFound, UnclearAddress, WrongState
 from dispatcher.core.messages import copied
+from dispatcher.core.times import micros
 from dispatcher.core.validation import violations_of
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model import stops
+from dispatcher.market.job_model import lifecycle, stops
+from dispatcher.market.job_model.orders import order_of
 from dispatcher.money.tariffs import usual_kind
-from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.people_service_pb2 import SetProfileRequest
-from services.addresses.ranking import SAME_PLACE_M
 from services.calls.call import Call
 from services.spreadsheets.cells import only, tidy
 from services.spreadsheets.columns import COLUMNS, column_of_field
+from services.spreadsheets.corrections import corrected, keeping_place
 from services.spreadsheets.orders import (
     MAX_ROWS,
     NO_ORDERS,
@@ -37,9 +39,9 @@ from services.spreadsheets.orders import (
     Order,
     OrderList,
     Setting,
-    dropoff_of,
     identities,
     spec_of,
+    twin_of,
 )
 from services.spreadsheets.reader import OrderReader
 from services.spreadsheets.sheets import unreadable
@@ -50,6 +52,8 @@ from services.worker.views.page_tokens import decode_page_token, page_token
 
 # A call ends after this many rows, or after the row in which this many wall seconds have passed.
 PAGE_ROWS, PAGE_S = 50, 3.0
+# Before the id of a job, this tells the change that a call has made from the job that it has placed.
+CHANGE = "change:"
 
 
 @dataclass(slots=True)
@@ -66,6 +70,9 @@ class Import:
     placing: asyncio.Lock
     call: Call[pb.ImportJobsRequest]
     new: int = 0
+    # The keys of the columns of the file, and the client and identity of each of its rows.
+    _columns: frozenset[str] = frozenset()
+    _in_file: frozenset[tuple[str, object]] = frozenset()
 
     async def response(self) -> pb.ImportJobsResponse:
         """Check or place a page of rows. Raises InvalidField for the whole file, and MarketUnavailable."""
@@ -74,6 +81,8 @@ class Import:
         setting = await served.read(self._setting)
         listed = await self._orders()
         named = await asyncio.to_thread(identities, listed.orders, setting)
+        clients = (order.cells.get("client", request.client_id) for order in listed.orders)
+        self._columns, self._in_file = frozenset(listed.headings), frozenset(zip(clients, named, strict=True))
         response = pb.ImportJobsResponse(total_rows=len(listed.orders), ignored_columns=listed.ignored)
         for key, heading in listed.headings.items():
             response.columns.add(heading=heading, column=key)
@@ -85,7 +94,7 @@ class Import:
             row = response.rows.add(row=listed.orders[index].row)
             try:
                 await self._fill(row, listed.orders[index], named[index], setting)
-            except (InvalidField, WrongState, ClientLimitReached) as error:
+            except (InvalidField, WrongState, NotFound, ClientLimitReached) as error:
                 _describe(row, error)
                 row.error.heading = listed.headings.get(row.error.column, row.error.column.replace("_", " "))
             await asyncio.sleep(0)  # a preview of positions waits for nothing else
@@ -128,7 +137,7 @@ class Import:
             raise identity
         row.client_id = order.cells.get("client", request.client_id)
         job_id = market.derived_id("import", row.client_id, *identity)
-        if (earlier := await self._job(job_id)) is not None:
+        if (earlier := await self._job(job_id) or await self._twin(row.client_id, identity, setting)) is not None:
             await self._repeat(row, order, earlier, setting)
             return
         await self._describe_job(row, order, setting)
@@ -159,10 +168,17 @@ class Import:
             return await self.served.read(lambda _market: copied(job))
         return await lookups.get_job(await self.served.current_tables(), self.served.market_id, job_id)
 
-    async def _describe_job(self, row: pb.ImportedRow, order: Order, setting: Setting) -> None:
-        """Set ``row.spec`` to the job of an order, as the edge and the search pass it on for PlaceJob."""
+    async def _describe_job(
+        self, row: pb.ImportedRow, order: Order, setting: Setting, known: job_pb.JobSpec | None = None
+    ) -> None:
+        """Set ``row.spec`` to the job of an order, as the edge and the search pass it on for PlaceJob.
+
+        ``known``: the order of the job that the row already has. Its places stay if the row still means them.
+        """
         request, market, spec = self.call.request, self.served.market, row.spec
-        spec.CopyFrom(spec_of(order.cells, request.kind or usual_kind(queries.policy(market)), setting))
+        spec.CopyFrom(spec_of(order.cells, (known or request).kind or usual_kind(queries.policy(market)), setting))
+        if known and not spec.HasField("pickup"):
+            spec.pickup.CopyFrom(known.pickup)
         for choice in request.choices:
             for end in ("pickup", "dropoff"):
                 if choice.row == order.row and choice.HasField(end):
@@ -177,8 +193,9 @@ class Import:
         for field, text in violations_of(spec):
             raise InvalidField(field, text)
         for end, place in (("pickup", spec.pickup), ("dropoff", spec.dropoff)):
-            if place.address:
-                row.matches.append(await self.addresses.locate_imported(end, place))
+            with keeping_place(getattr(known, end), place) if known else nullcontext():
+                if place.address:
+                    row.matches.append(await self.addresses.locate_imported(end, place))
 
     def _previewed(self, market: Market, command: Command) -> job_pb.Job:
         if command.request.client_id == self.call.request.client_id:
@@ -186,33 +203,95 @@ class Import:
         job = self.served.preview(command)[0].job_placed.job
         return job_pb.Job(stops=job.stops, fare=job.fare)
 
+    async def _twin(self, client_id: str, identity: tuple[str, ...], setting: Setting) -> job_pb.Job | None:
+        """Return the job of a row that has gained or lost today's date, if it is open, or is today's and delivered."""
+        twin = twin_of(identity, setting.today)
+        if (client_id, twin) in self._in_file:
+            return None
+        job = await self._job(self.served.market.derived_id("import", client_id, *twin))
+        if job is None or job.state not in lifecycle.TERMINAL:
+            return job
+        return job if job.state == lifecycle.COMPLETED and _when_placed(job, setting).today == setting.today else None
+
     async def _repeat(self, row: pb.ImportedRow, order: Order, job: job_pb.Job, setting: Setting) -> None:
-        """Report the job that an order already has. Raise InvalidField if its reference now stands for another one."""
-        request = self.call.request
-        if "reference" in order.cells and await self._goes_elsewhere(order, job):
-            text = f"belongs to job {job.number}, which goes elsewhere: use a new reference, or change that job"
-            raise InvalidField("reference", text, "REFERENCE_USED")
-        by_this_call = not request.preview and self.served.market.subject(self._request(job.job_id))
+        """Report the job that an order already has, and correct it on request. Raises the error that prevents that."""
         row.ClearField("matches")
-        if by_this_call:
+        row.status = pb.IMPORT_STATUS_ALREADY_IMPORTED
+        if job.client_id != row.client_id:  # the client has been erased since
+            return
+        _show(row, job)
+        if self._has_done(job.job_id):
             with suppress(InvalidField, WrongState):  # a repeated call reports the matches again
                 await self._describe_job(row, order, setting)
-        if job.client_id == row.client_id:  # otherwise the client has been erased since
             _show(row, job)
-        row.status = pb.IMPORT_STATUS_PLACED if by_this_call else pb.IMPORT_STATUS_ALREADY_IMPORTED
+            row.status = pb.IMPORT_STATUS_PLACED
+        elif self._has_done(CHANGE + job.job_id):
+            row.status = _outcome(job)
+        else:
+            await self._compare(row, order, job, setting)
 
-    async def _goes_elsewhere(self, order: Order, job: job_pb.Job) -> bool:
-        """Return whether an order clearly names a place at which a job does not stop."""
-        try:
-            place = dropoff_of(order.cells)
-            if place.address:
-                if place.address in (stop.place.label for stop in stops.route_of(job)):
-                    return False  # also if somebody has moved the job from the street to the door
-                await self.addresses.locate_imported("dropoff", place)
-        except (InvalidField, WrongState):
-            return False
-        point = stops.point_of(place.position)
-        return all(one_great_circle_m(*point, *other) > SAME_PLACE_M for other in stops.points_of(job))
+    def _has_done(self, item: str) -> bool:
+        return not self.call.request.preview and bool(self.served.market.subject(self._request(item)))
+
+    async def _compare(self, row: pb.ImportedRow, order: Order, job: job_pb.Job, setting: Setting) -> None:
+        """Add the differences between an order and its job to ``row``, and price or make the change."""
+        # Without a reference, the other values identify the row. So they are as they were.
+        columns = self._columns if "reference" in order.cells else self._columns & {"weight", "goods"}
+        if not columns:
+            return
+        if not columns & {"pickup_after", "pickup_before", "deliver_after", "deliver_before", "window"}:
+            order = replace(order, cells={key: text for key, text in order.cells.items() if key != "date"})
+        await self._describe_job(row, order, _when_placed(job, setting), order_of(job))
+        async with self.placing:
+            job = queries.jobs(self.served.market).get(job.job_id, job)  # it may have changed during the search
+            spec, differences = corrected(order_of(job), row.spec, columns, setting.now_us)
+            has_ended = job.state in lifecycle.TERMINAL
+            # Retention removes the texts of ended jobs.
+            row.differences.extend(one for one in differences if one.old or not has_ended)
+            row.spec.CopyFrom(order_of(job) if has_ended else spec)
+            if not row.differences:
+                row.ClearField("matches")
+            elif has_ended:
+                text = f"belongs to job {job.number}, which has ended: give a new order its own reference or date"
+                raise InvalidField("reference", text, "REFERENCE_USED")
+            else:
+                await self._change(row)
+
+    async def _change(self, row: pb.ImportedRow) -> None:
+        """Price the change of a job to ``row.spec``, and make it if the request says so."""
+        request, served, caller = self.call.request, self.served, self.call.caller
+        for field, text in violations_of(row.spec):
+            raise InvalidField(field, text)
+        command = partial(Command, role=caller.role, caller_id=caller.person_id, live=served.positions)
+        quoting = command(pb.QuoteChangeRequest(client_id=row.client_id, job_id=row.job_id, spec=row.spec))
+        _show_price(row, await served.read_with_routes(lambda _: served.preview(quoting)[-1].change_quoted.change))
+        row.status = pb.IMPORT_STATUS_DIFFERS
+        if request.apply_changes and not request.preview and row.row not in request.kept_rows:
+            change = await served.submit(quoting, lambda now: copied(queries.job(now, row.job_id).change))
+            _show_price(row, change)
+            accepted = pb.ChangeJobRequest(client_id=row.client_id, job_id=row.job_id, change_id=change.change_id)
+            accepting = command(accepted, identity=self._request(CHANGE + row.job_id))
+            row.status = await served.submit(accepting, lambda now: _outcome(queries.job(now, row.job_id)))
+
+
+def _when_placed(job: job_pb.Job, setting: Setting) -> Setting:
+    """Return the setting in which the row of a job was first read, so that the same cells mean the same times."""
+    return replace(setting, now_us=micros(job.place_time))
+
+
+def _outcome(job: job_pb.Job) -> pb.ImportStatus:
+    is_open = job.change.needs_answer and job.change.state != job_pb.JOB_CHANGE_STATE_MADE
+    return pb.IMPORT_STATUS_CHANGE_ASKED if is_open else pb.IMPORT_STATUS_CHANGED
+
+
+def _show_price(row: pb.ImportedRow, change: job_pb.JobChange) -> None:
+    """Add the price of a change to its row. Raise WrongState if it is impossible, or if a person must weigh it."""
+    fees = ["it ends a reservation late, which costs a fee"] if change.cancellation_fee_minor_units else []
+    if reasons := [*change.obstacles, *change.delays, *fees]:
+        text = f"a file cannot make this change: {'; '.join(reasons)}. Edit job {row.number} instead"
+        raise WrongState("CHANGE_IMPOSSIBLE", text, job_id=row.job_id)
+    row.fare.CopyFrom(change.after.fare.total)
+    row.fare_difference_minor_units = change.fare_difference_minor_units
 
 
 def _with_client_ids(orders: list[Order], market: Market, usual_id: str) -> Iterator[Order]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from datetime import datetime, timedelta
 from itertools import count, product
 
 import grpc
@@ -142,10 +143,66 @@ async def test_a_repeated_request_gets_the_same_response(market, shop) -> None:
     assert await send(market, shop, content, request_id="once") == await send(market, shop, content, request_id="once")
 
 
-async def test_an_old_reference_with_another_address_is_an_error_and_not_skipped(market, shop) -> None:
+async def test_the_reference_of_an_ended_job_with_another_address_is_an_error(market, shop) -> None:
     (first,) = await send(market, shop, as_csv([HEADER, ["A", HOUSE, SHOP]]))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
     (second,) = await send(market, shop, as_csv([HEADER, ["A", OTHER, SHOP]]))
     assert (second.error.reason, f"job {first.number}," in second.error.message) == ("REFERENCE_USED", True)
+
+
+def day(market: HandMarket, ahead: int = 0) -> str:
+    now = datetime.fromtimestamp(market.clock.now() / 1e6, queries.time_zone(market.host.served.market))
+    return str(now.date() + timedelta(ahead))
+
+
+@pytest.mark.parametrize("by", ["", "olu"])
+@pytest.mark.parametrize(
+    ("column", "text", "fields"),
+    [
+        ("Address", OTHER, ["address"]),
+        ("Name", "Eve", ["contact"]),
+        ("Name", "", ["contact"]),
+        ("Cash", "0", ["cash"]),
+        ("Weight", "3 kg", ["weight"]),
+        ("Proof", "photo", ["proof"]),
+        ("Window", "15:00-17:00", ["pickup_after", "deliver_after", "deliver_before"]),
+    ],
+)
+async def test_a_corrected_row_changes_only_its_columns_and_only_on_request(
+    market, shop, by, column, text, fields
+) -> None:
+    named = {"Reference": "A", "Address": HOUSE, "Date": day(market, 1)}
+    whole = named | {"Pickup": SHOP, "Name": "Ann", "Cash": "30", "Parcels": "2", "Window": "14:00-16:00"}
+
+    async def sent(cells: dict[str, str], **more: object) -> pb.ImportedRow:
+        return (await send(market, shop, as_csv([[*cells], [*cells.values()]]), by, **more))[0]
+
+    assert statuses([await sent(whole), await sent(whole), await sent(named)]) == [PLACED, ALREADY, ALREADY]
+    for more in {}, {"apply_changes": True, "preview": True}, {"apply_changes": True, "kept_rows": [2]}:
+        shown = await sent(named | {column: text}, **more)
+        assert (shown.status, [one.field for one in shown.differences]) == (pb.IMPORT_STATUS_DIFFERS, fields), shown
+    for _ in range(2):
+        done = await sent(named | {column: text}, apply_changes=True, request_id=shop)
+        assert (done.status, done.fare) == (pb.IMPORT_STATUS_CHANGED, shown.fare), done
+    assert (await sent(whole | {column: text})).status == ALREADY
+
+
+async def test_a_correction_that_no_vehicle_can_carry_is_an_error_with_its_difference(market, shop) -> None:
+    for parcels in 2, 99:
+        (row,) = await send(market, shop, as_csv([[*HEADER, "Colis"], ["A", HOUSE, SHOP, "", parcels]]))
+    assert (row.error.reason, row.error.heading) == ("LOAD_TOO_LARGE", "Colis")
+    assert row.differences == [pb.RowDifference(field="parcels", old="2", new="99")]
+
+
+@pytest.mark.parametrize("reference", ["A", ""])
+async def test_todays_date_makes_no_second_job_while_the_undated_one_is_open(market, shop, reference) -> None:
+    header, undated = [*HEADER, "Date"], [reference, HOUSE, SHOP, ""]
+    dated = [*undated, day(market)]
+    (first,) = await send(market, shop, as_csv([header, undated]))
+    assert statuses(await send(market, shop, as_csv([header, dated]))) == [ALREADY]
+    assert statuses(await send(market, shop, as_csv([header, undated, dated]), preview=True)) == [ALREADY, NEW]
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    assert statuses(await send(market, shop, as_csv([header, dated]))) == [PLACED]
 
 
 async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_it(market, shop) -> None:
@@ -202,3 +259,8 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     file.write_bytes(as_csv([["address"], [HOUSE], [OTHER]]))
     code, output = await gig("import", str(file))
     assert (code, output.endswith("2 orders: 1 placed, 1 already imported.")) == (0, True)
+    for cash in 30, 5:
+        file.write_bytes(as_csv([["reference", "address", "cash"], ["A", HOUSE, cash]]))
+        _, output = await gig("import", str(file))
+    assert 'cash: "$30.00" in the job, "$5.00" in the file' in output
+    assert "1 order: 1 changed." in (await gig("import", str(file), "--apply-changes"))[1]
