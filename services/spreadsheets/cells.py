@@ -224,7 +224,10 @@ def windows(text: str) -> set[tuple[time, time]]:
         return set()
     first, last = filter(None, found.groups())
     has_halves = bool(re.search(r"[ap]\.?m", text))
-    pairs = product(clocks(first, has_halves=has_halves), clocks(last, is_end=True, has_halves=has_halves))
+    starts = clocks(first, has_halves=has_halves)
+    # If the 6 of "6-8" can be in the evening, so can the 8.
+    is_open = has_halves or (len(starts) > 1 and not re.search("^0|^12|h", last))
+    pairs = product(starts, clocks(last, is_end=True, has_halves=is_open))
     possible = {
         (start, end)
         for start, end in pairs

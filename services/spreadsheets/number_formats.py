@@ -37,7 +37,8 @@ def _number(value: Decimal, number_format: str) -> str | None:
     # The sections are for positive numbers, negative numbers and zero. Red or brackets become a minus sign.
     sections = _SECTION.findall(f"{number_format or 'General'};")
     tokens = _TOKEN.findall(sections[2 if value == 0 and len(sections) > 2 else 0])
-    if _UNSUPPORTED.search("".join(token[:2] for token in tokens if token[0] not in '"\\_*')):
+    codes = "".join(token[:2] for token in tokens if token[0] not in '"\\_*')
+    if len(number_format) > 255 or _UNSUPPORTED.search(codes):  # Excel has the same limit
         return None
     size, point = abs(value) * 100 ** tokens.count("%"), [*tokens, "."].index(".")
     slots = [index for index, token in enumerate(tokens) if token in _DIGITS]

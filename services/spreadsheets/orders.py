@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
@@ -23,7 +23,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.spreadsheets import cells as read
 from services.spreadsheets.cells import Moment, only, tidy
 from services.spreadsheets.columns import COLUMNS, column_named
-from services.spreadsheets.local_times import instants, unix_us
+from services.spreadsheets.local_times import count_dates, instants, unix_us
 from services.spreadsheets.sheets import LAST_COLUMN, Cell, Sheet, read_sheet, unreadable
 
 MAX_ROWS = 500
@@ -101,7 +101,8 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
         raise unreadable(f"has {count} orders, and at most {MAX_ROWS} are possible: split it")
     used = {column for row in sheet.rows.values() for column in row if column <= sheet.widths.get(top, LAST_COLUMN)}
     names = {column: _heading(sheet.rows[top].get(column, Cell("")).text) or f"#{column}" for column in sorted(used)}
-    visible, places = {column: name for column, name in names.items() if column not in sheet.hidden_columns}, {}
+    chosen, places = {heading.casefold() for heading, _ in naming.chosen}, {}
+    visible = {at: name for at, name in names.items() if at not in sheet.hidden_columns or name.casefold() in chosen}
     for key, (column, *others) in naming.keys(visible).items():
         if others:
             both = f"{shortened(names[column])!r} and {shortened(names[others[0]])!r}"
@@ -143,6 +144,8 @@ def _text(key: str, cell: Cell, heading: str) -> str:
     text = cell.text if cell.number is None else re.sub(r"\.\d{3}(?!\d)", r"\g<0>0", cell.text)
     words = re.findall(r"[^\W_]+|\S", heading)
     units = [word for word in words if _UNIT.fullmatch(word) or word in get_global("all_currencies")]
+    if key == "weight":  # an unknown unit must not become kilograms
+        units += re.findall(r"\((.+)\)", heading)
     return " ".join([text, *units[:1]]) if re.fullmatch(r"[\d\s.,'’-]+", text) else text
 
 
@@ -159,6 +162,7 @@ class Setting:
 
 
 _TIMES = ("pickup_after", "pickup_before", "deliver_after", "deliver_before")
+_SLASHED = r"\b\d\d?/\d\d?/\d\d"
 _POSITION = re.compile(r"(-?\d+(?:\.\d+)?) ?[,; ] ?(-?\d+(?:\.\d+)?)")
 _PROOFS = {
     **dict.fromkeys(("", "-", "no", "none", "aucune", "keiner", "nein", "non"), job_pb.PROOF_KIND_UNSPECIFIED),
@@ -327,7 +331,7 @@ def identities(orders: Sequence[Order], setting: Setting) -> list[tuple[str, ...
     """
     found: list[tuple[str, ...] | InvalidField] = []
     seen, rows = Counter[tuple[str, ...]](), defaultdict[tuple[str, ...], list[int]](list)
-    for order in orders:
+    for order in _with_one_date_order(orders, setting.zone):
         try:
             identity = _identity(order, setting)
         except InvalidField as error:
@@ -343,6 +347,20 @@ def identities(orders: Sequence[Order], setting: Setting) -> list[tuple[str, ...
             text = f"is also in row {same[same[0] == orders[index].row]}: give each order its own, or delete one row"
             found[index] = InvalidField("reference", text, "REFERENCE_REPEATED")
     return found
+
+
+def _with_one_date_order(orders: Sequence[Order], zone: ZoneInfo) -> Iterator[Order]:
+    """Yield the orders. 2/1/2027 is an error if another date shows that the file follows another country."""
+    dates = [
+        {key: found[0] for key in ("date", *_TIMES) if (found := re.search(_SLASHED, order.cells.get(key, "")))}
+        for order in orders
+    ]
+    counts = count_dates({text: 1 for some in dates for text in some.values()})
+    is_foreign = counts.day_first if read.country_of(zone) == "US" else counts.month_first
+    for order, some in zip(orders, dates, strict=True):
+        unclear = (key for key, text in some.items() if is_foreign and count_dates({text: 1}).unclear)
+        errors = (InvalidField(key, "has two meanings: write a date such as 2027-01-05", "BAD_TIME") for key in unclear)
+        yield replace(order, error=order.error or next(errors, None))
 
 
 def _identity(order: Order, setting: Setting) -> tuple[str, ...]:

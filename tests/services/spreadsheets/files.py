@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import csv
 import io
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any
 
 import openpyxl
 
@@ -17,9 +18,10 @@ def as_csv(rows: Rows, separator: str = ",", encoding: str = "utf-8") -> bytes:
     return text.getvalue().encode(encoding)
 
 
-def as_xlsx(rows: Rows) -> bytes:
+def as_xlsx(rows: Rows, change: Callable[[Any], object] = lambda _sheet: None) -> bytes:
     book, file = openpyxl.Workbook(), io.BytesIO()
     for row in rows:
         book.active.append(list(row))
+    change(book.active)
     book.save(file)
     return file.getvalue()

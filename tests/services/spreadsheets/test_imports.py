@@ -11,6 +11,8 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.core.redaction.people import Erased
+from dispatcher.core.redaction.texts import remove_texts
 from dispatcher.market import queries
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import ordered
@@ -159,6 +161,41 @@ async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_
     assert (statuses(others), last.error.reason) == ([PLACED] * 51, "TOO_MANY_OPEN_JOBS")
 
 
+async def test_a_hidden_row_is_listed_and_not_placed(market, shop) -> None:
+    content = as_xlsx([HEADER, *[["A", HOUSE, SHOP]] * 2], lambda sheet: sheet.row_dimensions.group(2, hidden=True))
+    assert statuses(await send(market, shop, content)) == [pb.IMPORT_STATUS_SKIPPED, PLACED]
+
+
+async def test_an_import_remembers_the_chosen_columns_for_its_client_until_an_erasure(market, shop) -> None:
+    header = ["Where", "Pickup", "Due", "Cash", "Poids", "Goods"]
+    first, second = (as_csv([header, [to, SHOP, "4$50", "yes", "2,5", "Express"]]) for to in (HOUSE, OTHER))
+    columns = [{"heading": "where", "column": "address"}, {"heading": "Due", "column": "cash"}]
+    assert statuses(await send(market, shop, first, columns=columns, preview=True)) == [NEW]
+    with pytest.raises(grpc.aio.AioRpcError, match="name a column"):
+        await send(market, shop, first)
+    await send(market, shop, first, columns=columns)
+    assert statuses(await send(market, f"{shop}-b", second, preview=True)) == [ERROR]
+    (row,) = await send(market, shop, second, columns=columns[1:])
+    assert (row.spec.collect_minor_units, row.spec.load.weight_grams, row.spec.goods) == (450, 2500, GOODS_EXPRESS)
+    (profile,) = [one for event in await market.log() if (one := event.profile_set.profile).person_id == shop]
+    remove_texts(profile, Erased(shop, "pseudonym", frozenset()))
+    assert not profile.columns
+
+
+async def test_only_the_file_of_an_operator_names_clients(market, shop) -> None:
+    other = f"{shop}-b"
+    async with AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as operator:
+        await operator.call(SetProfileRequest(person_id=other, display_name="Old Mill", place=place_at(ALDOSA)))
+    header = ["Client", *HEADER]
+    rows = [["old mill", "A", HOUSE], ["", "A", HOUSE, SHOP], ["Nobody", "B", HOUSE, SHOP]]
+    done = await send(market, shop, as_csv([header, *rows]), "olu")
+    assert [(row.status, row.client_id) for row in done] == [(PLACED, other), (PLACED, shop), (ERROR, "")]
+    assert statuses(await send(market, other, as_csv([HEADER, ["A", HOUSE]]))) == [ALREADY]
+    columns = [{"heading": "Client", "column": "client"}]
+    await send(market, shop, as_csv([header, [other, "C", HOUSE, SHOP]]), columns=columns)
+    assert (len(await placed(market, shop)), len(await placed(market, other))) == (2, 1)
+
+
 async def test_a_client_cannot_import_for_another(market, shop) -> None:
     request = pb.ImportJobsRequest(request_id="a", client_id=shop, content=as_csv([HEADER, ["A", HOUSE, SHOP]]))
     with pytest.raises(grpc.aio.AioRpcError, match="must be your own id"):
@@ -196,6 +233,8 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert "2 orders: 1 placed, 1 not placed. Unknown columns, not imported: colour Row 3: address: match" in output
     file.write_bytes(as_csv([["address"], ["Mill Road 99"]]))
     assert 'approximate Row 2: the map lacks the house "Mill Road 99"' in (await gig("import", str(file)))[1]
+    file.write_bytes(as_csv([["address", "Due"], [HOUSE, "4,5"]]))
+    assert "$4.50" in (await gig("import", str(file), "--preview", "--column", "Due=cash"))[1]
     file.write_bytes(b"colour\nred")
     code, output = await gig("import", str(file))
     assert (code, "orders.csv: has no orders" in output) == (2, True)

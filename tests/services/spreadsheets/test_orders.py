@@ -100,6 +100,10 @@ def test_a_translated_template_has_the_columns_of_the_english_one(code) -> None:
         ({"date": "6/1/2027", "window": "14h – 16h30"}, ("01-06 14:00", "01-06 14:00", "01-06 16:30")),
         ({"pickup_after": "1/13/2027 9:06 PM", "deliver_before": "23:00"}, ("01-13 21:06", "", "01-13 23:00")),
         ({"pickup_after": "2027-01-05T12:00Z"}, ("01-05 13:00", "", "")),
+        ({"window": "22:00-01:00"}, ("01-05 22:00", "01-05 22:00", "01-06 01:00")),
+        ({"pickup_after": "23:30", "window": "00:15-01:00"}, ("01-05 23:30", "01-06 00:15", "01-06 01:00")),
+        ({"deliver_before": "24:00"}, ("", "", "01-06 00:00")),
+        ({"pickup_after": "2027-01-05T12:00-05:00"}, ("01-05 18:00", "", "")),
         ({"pickup_after": "8:30", "window": "8-12"}, ("", "01-05 08:00", "01-05 12:00")),
     ],
 )
@@ -111,6 +115,11 @@ def test_times_are_local_and_a_courier_never_leaves_early_to_wait_for_a_window(c
 def test_a_date_with_slashes_begins_with_the_month_in_the_usa() -> None:
     order = spec(replace(MORNING, zone=ZoneInfo("America/Chicago")), pickup_after="2/1/2027 9:00")
     assert local(order.pickup_after) == "02-01 16:00"
+
+
+def test_a_date_has_two_meanings_if_its_file_follows_another_country() -> None:
+    clear, unclear = named(as_csv([["address", "date"], ["x", "1/31/2027"], ["x", "2/1/2027"]]))
+    assert (isinstance(clear, tuple), unclear.field) == (True, "date")
 
 
 def test_the_contact_of_a_ride_is_at_the_pickup() -> None:
@@ -128,6 +137,13 @@ def test_the_contact_of_a_ride_is_at_the_pickup() -> None:
         ({"date": "2027-01-06", "deliver_before": "12:00"}, "pickup_after"),
         ({"window": "morning"}, "window"),
         ({"latitude": "42.5"}, "longitude"),
+        ({"pickup_after": "2027-01-06 08:00-10:00"}, "pickup_after"),
+        ({"pickup_after": "2027-03-28 02:30"}, "pickup_after"),
+        ({"deliver_before": "3:00"}, "deliver_before"),
+        ({"date": "Monday 5.1.2027"}, "date"),
+        ({"weight": "1,200 kg"}, "weight"),
+        ({"goods": "flowers"}, "goods"),
+        ({"proof": "photo (and code)"}, "proof"),
         ({"proof": "yes"}, "proof"),
     ],
 )

@@ -130,7 +130,7 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
 
 async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again(visit: Visit) -> None:
     page = visit.page
-    content = "Réf;Adresse;Couleur\nA;Carrer Major 7;\nB;Carrer Major 5;\nC;Xyzzy;".encode("cp1252")
+    content = "Réf;Adresse;Couleur;Dû;Poids\nA;Carrer Major 7;;4,5;1250 g\nB;Carrer Major 5;\nC;Xyzzy;".encode("cp1252")
     file = {"name": "orders.csv", "mimeType": "text/csv", "buffer": content}
     await visit.sign_in("client", "florist")
     await visit.press("Import")
@@ -139,6 +139,9 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     await visit.choose("Usual pickup", "hospital", "Hospital Vell")
     await expect(page.get_by_role("row", name="Xyzzy")).to_contain_text("Adresse: This address is not on the map.")
     await expect(page.get_by_role("dialog")).to_contain_text("are not imported: Couleur")
+    await page.get_by_text("Say what each column is").click()
+    await page.get_by_label("Dû").select_option("cash")
+    await expect(page.get_by_role("row", name="1.25 kg")).to_contain_text("Cash to collect $4.50")
     await check_accessible(page)
     await visit.press("Carrer Major 5, AD100 Aldosa")
     await visit.press("Place 2 orders")

@@ -30,6 +30,10 @@ const SENTENCES = {
   PAST_SCHEDULE: PAST,
   PAST_PROMISE: gettext("This time has passed, or is before the job can begin."),
   BAD_AMOUNT: gettext("Write an amount such as 12.50, without a thousands separator."),
+  BAD_WEIGHT: gettext("Write a weight such as 2.5 kg, without a thousands separator."),
+  BAD_PHONE: gettext("Write one whole phone number, with its leading 0 or its country code."),
+  BAD_GOODS: gettext("Write meal, express or parcel, or nothing."),
+  BAD_CLIENT: gettext("Write the name or id of one of your clients, or say above what this column is."),
   BAD_PROOF: gettext("Write code, photo or signature, or nothing."),
   REFERENCE_REPEATED: gettext("Another row has the same reference. Give each order its own."),
 };

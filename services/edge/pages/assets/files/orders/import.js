@@ -1,12 +1,15 @@
 // The import of a spreadsheet, for an operator or a client: a preview with the error of each row, and then the jobs.
+import { ColumnChoices, understood } from "/assets/orders/columns.js";
 import { AddressField, ClientField, kindChoice, sentenceOf, violationsOf } from "/assets/orders/fields.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, icon, openDialog, table, toast } from "/assets/shared/elements.js";
-import { placeName, shortTime } from "/assets/shared/formats.js";
+import { placeName } from "/assets/shared/formats.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
 import { market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
+import { viewerId } from "/assets/shared/session.js";
 
 const LARGEST_FILE = 512 * 1024;
+const SKIPPED = "IMPORT_STATUS_SKIPPED";
 const SHOWN_CANDIDATES = 3;
 const [NEW, PLACED, ALREADY] = ["NEW", "PLACED", "ALREADY_IMPORTED"].map((name) => `IMPORT_STATUS_${name}`);
 
@@ -72,7 +75,9 @@ class Import {
   constructor(policy, clientId, onImported) {
     this.onImported = onImported;
     this.error = errorLine();
+    this.columns = new ColumnChoices(clientId !== viewerId(), () => this.#check());
     this.client = new ClientField(clientId, () => {
+      this.columns.reset();
       this.pickup.set(this.client.profile?.place ?? null);
       this.#check();
     });
@@ -126,6 +131,7 @@ class Import {
       { class: "stack" },
       el("div", { class: "who" }, this.client.element, this.pickup.element, this.kindField),
       this.target,
+      this.columns.element,
     );
     const dialog = openDialog(
       gettext("Import orders"),
@@ -153,6 +159,7 @@ class Import {
     const isUsable = file.size > 0 && file.size <= LARGEST_FILE;
     this.#content = isUsable ? await base64(file) : "";
     this.#choices.clear();
+    this.columns.nextFile();
     this.fileName.textContent = file.name;
     this.target.classList.add("filled");
     await this.#check();
@@ -168,6 +175,7 @@ class Import {
       content: this.#content,
       preview,
       kind: this.kind.value,
+      columns: this.columns.chosen,
       choices: [...this.#choices.values()],
     };
     const rows = [];
@@ -179,8 +187,9 @@ class Import {
         rows.push(...page.rows);
         request.pageToken = page.nextPageToken;
         Object.assign(this.progress, { max: page.totalRows, value: rows.length });
+        this.columns.show(page);
         this.notice.textContent = page.ignoredColumns
-          ? gettext("These columns are unknown, and are not imported: {names}", {
+          ? gettext("These columns are unknown or hidden, and are not imported: {names}", {
               names: page.ignoredColumns.join(", "),
             })
           : "";
@@ -251,6 +260,7 @@ class Import {
       [having(PLACED), "good", ngettext("{count} placed", "{count} placed", having(PLACED).length)],
       [having(ALREADY), "", ngettext("{count} already imported", "{count} already imported", having(ALREADY).length)],
       [rough, "warn", ngettext("{count} approximate", "{count} approximate", rough.length)],
+      [having(SKIPPED), "warn", gettext("Hidden rows: {count}", { count: having(SKIPPED).length })],
       [failed, "bad", ngettext("{count} with an error", "{count} with errors", failed.length)],
     ];
     this.summary.replaceChildren(...counts.filter(([some]) => some.length).map(([, tone, text]) => badge(text, tone)));
@@ -258,7 +268,7 @@ class Import {
       gettext("Row"),
       gettext("Reference"),
       gettext("Drop-off"),
-      gettext("Time"),
+      gettext("Read as"),
       [gettext("Price"), "number"],
       gettext("Result"),
     ];
@@ -283,26 +293,26 @@ class Import {
   #cells(row) {
     const { spec = {}, error, fare, number = "" } = row;
     const { dropoff = {} } = spec;
+    const { contactName, phone } = spec.content?.dropoff ?? {};
     const results = {
+      [SKIPPED]: [gettext("hidden and skipped")],
       [NEW]: [gettext("new"), "info"],
       [PLACED]: [gettext("placed as #{number}", { number }), "good"],
       [ALREADY]: [gettext("already imported as #{number}", { number })],
     };
-    const from = shortTime(spec.pickupAfter) || gettext("now");
-    const time = spec.dropoffBefore ? `${from} – ${shortTime(spec.dropoffBefore)}` : from;
     const where = el(
       "div",
       {},
       dropoff.position ? placeName(dropoff) : (dropoff.address ?? dropoff.label),
       ...[...(row.matches ?? [])].sort((one, other) => one.field.localeCompare(other.field)).map(matchLine),
-      el("div", { class: "quiet" }, spec.content?.dropoff?.contactName),
+      el("div", { class: "quiet" }, [contactName, phone].filter(Boolean).join(" · ")),
       error && this.#advice(row),
     );
     return [
       String(row.row),
       spec.reference ?? "",
       where,
-      error || row.status === ALREADY ? "" : time,
+      [NEW, PLACED].includes(row.status) ? understood(row, this.client.profile?.personId) : "",
       [fare ? moneyOf(fare) : "", "number"],
       badge(...(results[row.status] ?? [gettext("error"), "bad"])),
     ];

@@ -1,0 +1,95 @@
+// The columns of an imported file: the choice of what each one is, and the values that the server has read in a row.
+import { choice, el, field } from "/assets/shared/elements.js";
+import { shortTime } from "/assets/shared/formats.js";
+import { gettext, language } from "/assets/shared/language.js";
+import { market, minorUnits, money } from "/assets/shared/money.js";
+
+const NAMES = {
+  "": gettext("Do not import"),
+  reference: gettext("Reference"),
+  address: gettext("Address"),
+  house_number: gettext("House number"),
+  postcode: gettext("Postcode"),
+  city: gettext("City"),
+  latitude: gettext("Latitude"),
+  longitude: gettext("Longitude"),
+  pickup: gettext("Pickup"),
+  contact: gettext("Recipient"),
+  phone: gettext("Phone"),
+  notes: gettext("Notes"),
+  date: gettext("Date"),
+  pickup_after: gettext("Pickup from"),
+  pickup_before: gettext("Pickup by"),
+  deliver_after: gettext("Deliver from"),
+  deliver_before: gettext("Deliver by"),
+  window: gettext("Time window"),
+  parcels: gettext("Parcels"),
+  weight: gettext("Weight"),
+  goods: gettext("Goods"),
+  cash: gettext("Cash to collect"),
+  proof: gettext("Proof"),
+  client: gettext("Client who pays"),
+};
+const kilograms = new Intl.NumberFormat(language, { style: "unit", unit: "kilogram" });
+
+/** Lets the viewer say what each column is. `chosen`: their choices, the latest last. */
+export class ColumnChoices {
+  chosen = [];
+  #fields = el("div", { class: "meanings" });
+  element = el("details", { hidden: true }, el("summary", {}, gettext("Say what each column is")), this.#fields);
+
+  /** ``hasClients``: a column can name the client. ``changed()``: runs after each choice. */
+  constructor(hasClients, changed) {
+    this.options = Object.entries(NAMES).filter(([key]) => hasClients || key !== "client");
+    this.changed = changed;
+  }
+
+  /** Forget the choices, for another client. */
+  reset() {
+    this.chosen = [];
+    this.show({});
+  }
+
+  /** Forget the columns without a name, which can be anything in another file. */
+  nextFile() {
+    this.chosen = this.chosen.filter(({ heading }) => !/^#\d+$/.test(heading));
+  }
+
+  /** Show the columns of a response, the unknown ones first. For the same columns, the fields keep place and focus. */
+  show({ columns = [], ignoredColumns = [] }) {
+    const meanings = new Map(ignoredColumns.map((heading) => [heading, ""]));
+    for (const { heading, column } of columns) meanings.set(heading, column);
+    const selects = () => [...this.#fields.querySelectorAll("select")];
+    if (selects().length !== meanings.size || selects().some(({ name }) => !meanings.has(name)))
+      this.#fields.replaceChildren(...[...meanings.keys()].map((heading) => this.#field(heading)));
+    for (const select of selects()) select.value = meanings.get(select.name);
+    this.element.hidden = !meanings.size;
+  }
+
+  #field(heading) {
+    const onchange = ({ target }) => {
+      this.chosen = [...this.chosen.filter((one) => one.heading !== heading), { heading, column: target.value }];
+      this.changed();
+    };
+    return field(heading, choice({ name: heading, onchange }, this.options));
+  }
+}
+
+/** Create the lines with each time and amount of a row, and with its client unless that is ``usualClientId``. */
+export function understood({ spec, clientId }, usualClientId) {
+  const { load = {}, collectMinorUnits } = spec;
+  const values = {
+    client: clientId !== usualClientId && clientId,
+    pickup_after: shortTime(spec.pickupAfter) || gettext("now"),
+    pickup_before: shortTime(spec.pickupBefore),
+    deliver_after: shortTime(spec.dropoffAfter),
+    deliver_before: shortTime(spec.dropoffBefore),
+    cash: collectMinorUnits && money(minorUnits(collectMinorUnits), market.currency),
+    parcels: load.parcels,
+    weight: load.weightGrams && kilograms.format(load.weightGrams / 1000),
+  };
+  const lines = Object.entries(values)
+    .filter(([, value]) => value)
+    .map(([key, value]) => el("div", {}, el("span", { class: "quiet" }, NAMES[key]), ` ${value}`));
+  return el("div", { class: "understood" }, ...lines);
+}
