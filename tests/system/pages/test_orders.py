@@ -150,6 +150,14 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     await expect(page.get_by_role("dialog")).to_contain_text("2 already imported")
     labels = {job.stops[-1].place.label for job in await visit.jobs("florist")}
     assert labels == {"Carrer Major 7, Aldosa", "Carrer Major 5, AD100 Aldosa"}
+    corrected = b"Ref;Adresse;Cash\nA;Carrer Major 7;5\nB;Carrer Major 5;6"
+    await page.set_input_files("input[type=file]", file | {"buffer": corrected})
+    await expect(page.get_by_role("dialog")).to_contain_text("$4.50 → $5.00")
+    await check_accessible(page)
+    await page.get_by_role("row", name="Carrer Major 5").get_by_role("checkbox").uncheck()
+    await visit.press("Change 1 order")
+    await expect(page.get_by_role("row", name="Carrer Major 7")).to_contain_text("changed")
+    assert {job.stops[-1].collect_minor_units for job in await visit.jobs("florist")} == {500, 0}
     template = unquote((await page.locator("a[download]").get_attribute("href") or "").partition(",")[2])
     listed = read_orders(f"{template}A".encode())
     assert (len(listed.headings), listed.ignored) == (13, [])

@@ -93,3 +93,14 @@ export function understood({ spec, clientId }, usualClientId) {
     .map(([key, value]) => el("div", {}, el("span", { class: "quiet" }, NAMES[key]), ` ${value}`));
   return el("div", { class: "understood" }, ...lines);
 }
+
+/** Create the line with a value of a job, and the one that its row has instead. */
+export function differenceLine({ field: key, old, new: wanted }) {
+  const shown = (text) => {
+    if (!text) return "–";
+    if (key === "cash") return money(minorUnits(text), market.currency);
+    if (key === "weight") return kilograms.format(text / 1000);
+    return /_(after|before)$/.test(key) ? shortTime(text) : text;
+  };
+  return el("div", {}, el("span", { class: "quiet" }, NAMES[key]), ` ${shown(old)} → ${shown(wanted)}`);
+}

@@ -1,5 +1,5 @@
 // The import of a spreadsheet, for an operator or a client: a preview with the error of each row, and then the jobs.
-import { ColumnChoices, understood } from "/assets/orders/columns.js";
+import { ColumnChoices, differenceLine, understood } from "/assets/orders/columns.js";
 import { AddressField, ClientField, kindChoice, sentenceOf, violationsOf } from "/assets/orders/fields.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, icon, openDialog, table, toast } from "/assets/shared/elements.js";
@@ -10,6 +10,7 @@ import { viewerId } from "/assets/shared/session.js";
 
 const LARGEST_FILE = 512 * 1024;
 const SKIPPED = "IMPORT_STATUS_SKIPPED";
+const [DIFFERS, CHANGED, ASKED] = ["DIFFERS", "CHANGED", "CHANGE_ASKED"].map((name) => `IMPORT_STATUS_${name}`);
 const SHOWN_CANDIDATES = 3;
 const [NEW, PLACED, ALREADY] = ["NEW", "PLACED", "ALREADY_IMPORTED"].map((name) => `IMPORT_STATUS_${name}`);
 
@@ -71,7 +72,8 @@ class Import {
   #choices = new Map();
   #rows = [];
   #checking = null;
-
+  // The numbers of the rows whose differences the viewer does not want.
+  #kept = new Set();
   constructor(policy, clientId, onImported) {
     this.onImported = onImported;
     this.error = errorLine();
@@ -159,6 +161,7 @@ class Import {
     const isUsable = file.size > 0 && file.size <= LARGEST_FILE;
     this.#content = isUsable ? await base64(file) : "";
     this.#choices.clear();
+    this.#kept.clear();
     this.columns.nextFile();
     this.fileName.textContent = file.name;
     this.target.classList.add("filled");
@@ -177,6 +180,9 @@ class Import {
       kind: this.kind.value,
       columns: this.columns.chosen,
       choices: [...this.#choices.values()],
+      // Only the rows whose differences the viewer has seen and left ticked.
+      applyChanges: !preview,
+      keptRows: this.#rows.filter((row) => !this.#isToChange(row)).map(({ row }) => row),
     };
     const rows = [];
     this.progress.removeAttribute("value");
@@ -259,6 +265,7 @@ class Import {
       [fresh, "info", ngettext("{count} new", "{count} new", fresh.length)],
       [having(PLACED), "good", ngettext("{count} placed", "{count} placed", having(PLACED).length)],
       [having(ALREADY), "", ngettext("{count} already imported", "{count} already imported", having(ALREADY).length)],
+      [having(DIFFERS), "warn", gettext("Rows that differ: {count}", { count: having(DIFFERS).length })],
       [rough, "warn", ngettext("{count} approximate", "{count} approximate", rough.length)],
       [having(SKIPPED), "warn", gettext("Hidden rows: {count}", { count: having(SKIPPED).length })],
       [failed, "bad", ngettext("{count} with an error", "{count} with errors", failed.length)],
@@ -276,18 +283,46 @@ class Import {
       table(
         "",
         heads,
-        [...failed, ...rows.filter(({ error }) => !error)].map((row) => this.#cells(row)),
+        [...new Set([...failed, ...rows.filter(({ differences }) => differences), ...rows])].map((row) =>
+          this.#cells(row),
+        ),
       ),
     );
     this.result.hidden = !rows.length;
-    this.submit.hidden = !fresh.length;
+    this.#nameSubmit();
+  }
+
+  #isToChange({ status, row }) {
+    return status === DIFFERS && !this.#kept.has(row);
+  }
+
+  /** Say on the button what it places and changes, and what that costs. */
+  #nameSubmit() {
+    const fresh = this.#rows.filter(({ status }) => status === NEW);
+    const changes = this.#rows.filter((row) => this.#isToChange(row));
     const price = money(sum(fresh.map(({ fare }) => minorUnits(fare.minorUnits))), market.currency);
-    this.submit.textContent = ngettext(
-      "Place {count} order for {price}",
-      "Place {count} orders for {price}",
-      fresh.length,
-      { price },
-    );
+    const added = sum(changes.map((row) => minorUnits(row.fareDifferenceMinorUnits)));
+    const parts = [
+      fresh.length &&
+        ngettext("Place {count} order for {price}", "Place {count} orders for {price}", fresh.length, { price }),
+      changes.length && ngettext("Change {count} order", "Change {count} orders", changes.length),
+      added && `${added > 0 ? "+" : ""}${money(added, market.currency)}`,
+    ];
+    this.submit.textContent = parts.filter(Boolean).join(" · ");
+    this.submit.hidden = !this.submit.textContent;
+  }
+
+  /** Create the differences between a row and its job, with the choice to apply them. */
+  #changes({ row, status, number, differences = [] }) {
+    const box = el("input", { type: "checkbox" });
+    box.checked = !this.#kept.has(row);
+    box.addEventListener("change", () => {
+      if (box.checked) this.#kept.delete(row);
+      else this.#kept.add(row);
+      this.#nameSubmit();
+    });
+    const choice = el("label", { class: "check" }, box, gettext("Change #{number}", { number }));
+    return el("div", {}, ...differences.map(differenceLine), status === DIFFERS ? choice : null);
   }
 
   #cells(row) {
@@ -296,6 +331,9 @@ class Import {
     const { contactName, phone } = spec.content?.dropoff ?? {};
     const results = {
       [SKIPPED]: [gettext("hidden and skipped")],
+      [DIFFERS]: [gettext("differs from #{number}", { number }), "warn"],
+      [CHANGED]: [gettext("#{number} changed", { number }), "good"],
+      [ASKED]: [gettext("the courier is asked"), "info"],
       [NEW]: [gettext("new"), "info"],
       [PLACED]: [gettext("placed as #{number}", { number }), "good"],
       [ALREADY]: [gettext("already imported as #{number}", { number })],
@@ -312,7 +350,7 @@ class Import {
       String(row.row),
       spec.reference ?? "",
       where,
-      [NEW, PLACED].includes(row.status) ? understood(row, this.client.profile?.personId) : "",
+      [NEW, PLACED].includes(row.status) ? understood(row, this.client.profile?.personId) : this.#changes(row),
       [fare ? moneyOf(fare) : "", "number"],
       badge(...(results[row.status] ?? [gettext("error"), "bad"])),
     ];
