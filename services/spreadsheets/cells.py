@@ -234,6 +234,6 @@ def windows(text: str) -> set[tuple[time, time]]:
         if start < end or (start > end and (end == time() or _length((start, end)) <= NIGHT))
     }
     # One "am" or "pm" serves both ends. But "06:00" can count 24 hours, and some people write "12am" for noon.
-    if has_halves and not re.match("0", first) and not re.match("12.*a", last):
+    if has_halves and not first.startswith("0") and not re.search("^12.*a", last):
         return set(sorted(possible, key=_length)[:1])
     return possible
