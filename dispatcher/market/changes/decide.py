@@ -48,7 +48,7 @@ from dispatcher.market.travel.disclosure import seen_by_client
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.roads import lacked_router, lacks_route
 from dispatcher.money.ledger import CLIENT, lines_of
-from dispatcher.money.prices import append_line, applied_surge, set_prices
+from dispatcher.money.prices import append_line, applied_surge, count_follow_up, set_prices
 from dispatcher.money.tariffs import Rates
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -162,6 +162,8 @@ def _draft_intervention(
         raise WrongState("LATE", f"{'; '.join(delays)}. Set accept_late to change the job anyway", job_id=job.job_id)
     if plan is None and least_delay_us(state, changed, context.now_us):
         promise_from_now(state, changed, context.now_us)
+    if job.HasField("follow_up"):
+        count_follow_up(changed.follow_up, job, changed.fare, changed.pay)
     by = InterveneRequest(operator_id=context.caller_id, reason=request.reason.strip() or "the order was corrected")
     kind, about = INTERVENTION_KIND_EDIT_JOB, about_job(lifecycle.without_offer(job))
     record(context, kind, by, **about)

@@ -19,6 +19,7 @@ from dispatcher.market.job_model.stops import (
     LAST,
     MOST_STOPS,
     RETURN,
+    SECOND_ATTEMPT,
     dropoff_of,
     is_returning,
     latest_attempt,
@@ -64,7 +65,9 @@ def requested(state: MarketState, job: job_pb.Job, request: QuoteChangeRequest, 
     if job.state == lifecycle.PICKED_UP:
         _keep_past_wait(job, stops, now_us)
     if stops == route_of(job) and not change.HasField("attributes"):
-        advice = "" if request.HasField("spec") else ", or set replace to remove what you leave out"
+        advice = (
+            "" if _first_part(request) in ("spec", "moved_stop") else ", or set replace to remove what you leave out"
+        )
         raise InvalidField(_first_part(request), f"changes nothing: set another value{advice}", "NO_CHANGE")
     change.stops.extend(stops)
     return change
@@ -109,6 +112,8 @@ def _put(job: job_pb.Job, stops: list[job_pb.JobStop], stop: job_pb.JobStop, fie
     """Give one of the ``stops`` other ``fields``, in place; None removes one. A failed stop gets a second attempt."""
     has_failed = stop.state == job_pb.STOP_STATE_FAILED
     changed = second_attempt(stop) if has_failed else copied(stop)
+    if stop.purpose == SECOND_ATTEMPT and "place" in fields:
+        changed.ClearField("after")  # the pause was for the old door
     for name in fields:
         changed.ClearField(name)
     changed.MergeFrom(job_pb.JobStop(**fields))

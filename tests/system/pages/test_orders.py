@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 import re
+import time
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ import pytest
 import segno
 from playwright.async_api import Browser, Page, Route, expect
 
+from dispatcher.market.job_model.orders import order_of
 from geo.travel.models import Profile
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -217,3 +219,58 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     (job,) = await visit.jobs(profile.person_id)
     assert (profile.phone, job.entered_by) == ("123 456", "ola")
     assert [stop.place.label for stop in job.stops[1:-1]] == ["Carrer Major 5, AD100 Aldosa"]
+
+
+@pytest.mark.parametrize("role", ["client", "operator"])
+async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ordered_again(
+    visit: Visit, role: str
+) -> None:
+    page, shop, start_s = visit.page, f"florist-of-{role}", int(time.time()) + 86_400
+    spec = job_pb.JobSpec(
+        kind=types_pb.JOB_KIND_DELIVERY,
+        pickup=place_at("Mill Rd 99"),
+        dropoff=place_at("Carrer Major 7a"),
+        stops=[{"place": place_at("Hauptstr 12"), "details": {"contact_name": "Cat"}, "collect_minor_units": 300}],
+        pickup_after={"seconds": start_s},
+        dropoff_before={"seconds": start_s + 90_000},
+        load={"parcels": 2, "weight_grams": 1500},
+        content={
+            "dropoff": {"contact_name": "Ann", "contact_reference": "a1"},
+            "items": [{"title": "Roses", "quantity": 1}],
+        },
+        needs_pickup_code=True,
+        collect_minor_units=3000,
+    )
+    job = (await visit.operator.call(PlaceJobRequest(client_id=shop, spec=spec))).job
+    await visit.sign_in(role, shop if role == "client" else "oda")
+    if role == "client":
+        await visit.press(f"#{job.number}")
+    else:
+        await expect(page.get_by_role("button", name="New order").first).to_be_visible()
+        await page.goto(f"{page.url.partition('?')[0]}?job={job.job_id}")
+    await page.get_by_role("button", name="Edit", exact=True).click()
+    await expect(page.get_by_label("Cash to collect")).to_have_value("30.00")
+    await page.get_by_label("Cash to collect").fill("5")
+    await visit.choose("Drop-off", "Carrer Major 5, Bixes", "Carrer Major 5")
+    await expect(page.locator(".order .price")).to_contain_text("The price was")
+    await check_accessible(page)
+    await page.screenshot(path=f"/tmp/w/edit_{role}.png")  # SHOT
+    await page.set_viewport_size({"width": 390, "height": 900})  # SHOT
+    await page.screenshot(path=f"/tmp/w/edit_{role}2.png")  # SHOT
+    await page.set_viewport_size({"width": 1440, "height": 900})  # SHOT
+    await visit.press("Save the changes")
+    await expect(page.locator("form.order")).to_be_hidden()
+    wanted, edited = order_of(job), order_of(await visit.operator.job(job.job_id))
+    assert "Bixes" in edited.dropoff.label
+    wanted.MergeFrom(job_pb.JobSpec(collect_minor_units=500, dropoff=edited.dropoff))
+    assert edited == wanted
+
+    await visit.operator.intervene("INTERVENTION_KIND_CANCEL_JOB", "closed", job_ids=[job.job_id])
+    await visit.press("Order again")
+    await expect(page.locator(".price strong")).to_be_visible()
+    await visit.press("Place the order")
+    await expect(page.get_by_role("button", name="Another order")).to_be_visible()
+    (again,) = (one for one in await visit.jobs(shop) if one.place_time.seconds and one.job_id != job.job_id)
+    for name in ("pickup_after", "dropoff_before"):
+        wanted.ClearField(name)
+    assert order_of(await visit.operator.job(again.job_id)) == wanted

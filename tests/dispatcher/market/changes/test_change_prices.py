@@ -12,7 +12,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
+from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID, stop_of
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import WAITING
 from gig.v1 import job_service_pb2 as pb
@@ -63,7 +63,8 @@ def by_client(bench: Bench, stop_id: int, at: tuple[float, float]) -> tuple[int,
 
 
 def by_operator(bench: Bench, stop_id: int, at: tuple[float, float]) -> tuple[int, int]:
-    move_stop(bench, stop_id, place_at(at), accept_late=True)
+    if stop_of(bench.job(), stop_id).place != place_at(at):
+        move_stop(bench, stop_id, place_at(at), accept_late=True)
     return amounts(bench)
 
 

@@ -10,6 +10,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain.decisions import explain
@@ -247,7 +248,7 @@ def test_a_change_that_comes_too_late_is_withdrawn() -> None:
 @pytest.mark.parametrize("end", ["completed", "operator"])
 def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
     bench = riding()
-    change = accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change
+    change = copied(accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change)
     if end == "completed":
         bench.progress("COMPLETED")
     else:

@@ -188,9 +188,12 @@ def test_the_amount_for_the_longer_way_leaves_with_the_courier(how: str) -> None
 
 def test_a_courier_en_route_does_not_wait_for_hours() -> None:
     bench = en_route()
-    assert not ask(bench, in_s=5 * MINUTE).obstacles
-    with pytest.raises(WrongState, match="your courier is en route"):
-        accept(bench, ask(bench, in_s=3 * HOUR))
+    soon = ask(bench, in_s=5 * MINUTE)
+    assert (soon.obstacles, soon.releases_courier) == ([], False)
+    later = ask(bench, in_s=3 * HOUR)
+    assert later.releases_courier
+    answer(bench, accept(bench, later).change)
+    assert (bench.state(), bench.courier_state()) == ("SCHEDULED", "FREE")
 
 
 def test_the_pickup_stays_once_the_courier_has_arrived() -> None:

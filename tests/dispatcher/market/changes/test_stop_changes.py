@@ -7,6 +7,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.money.ledger_check import check_ledger
@@ -20,6 +21,13 @@ FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)
 def move(bench: Bench, place: tuple[float, float], stop: int = DROPOFF_ID, **more: object) -> list:
     live = Phone(more.pop("seen", None))
     return move_stop(bench, stop, place_at(place), live=live, **more)
+
+
+def assign(bench: Bench, **spec: object) -> None:
+    bench.online()
+    bench.place(**spec)
+    bench.round()
+    bench.answer(bench.job().offer_id)
 
 
 def amounts(bench: Bench) -> tuple[int, int]:
@@ -40,7 +48,7 @@ def test_a_longer_way_raises_the_pay_and_not_the_fare() -> None:
 
 def test_a_shorter_way_lowers_the_fare_and_not_the_accepted_pay() -> None:
     bench = Bench()
-    bench.assign()
+    assign(bench, dropoff=FARTHER)
     fare, pay = amounts(bench)
     move(bench, NEARER)
     assert amounts(bench)[0] < fare
@@ -90,7 +98,7 @@ def test_a_stop_that_the_courier_has_reached_stays(steps, stop) -> None:
 
 def test_a_drop_off_after_the_promised_time_needs_acceptance() -> None:
     bench = Bench(policy.load("shared"))
-    bench.assign()
+    assign(bench, dropoff_before=timestamp(bench.now + 3600 * SECOND))
     promised = bench.job().promise_time.seconds
     assert promised
     bench.wait(7200)

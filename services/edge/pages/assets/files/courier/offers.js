@@ -5,8 +5,8 @@ import { requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, factList, icon, openDialog } from "/assets/shared/elements.js";
 import { distance, epoch, minutes, placeName, seconds, shortTime, span } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
-import { moneyOf } from "/assets/shared/money.js";
-import { dropoffOf, routeOf, stopName } from "/assets/shared/stops.js";
+import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
+import { dropoffOf, isOpen, routeOf, stopName } from "/assets/shared/stops.js";
 
 // An area outside all zones has only the id of its H3 cell.
 const CELL = /^8[0-9a-f]{14}$/;
@@ -182,16 +182,20 @@ export function offerCard(offer, hasAnswers) {
 
 export function changeCard({ number, change }, hasAnswers) {
   const { before, after, expireTime } = change;
+  const cash = sum(change.stops.filter(isOpen).map((stop) => minorUnits(stop.collectMinorUnits)));
   const trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
   return question(
     gettext("The client wants to change job #{number}", { number }),
     expireTime,
-    moneyOf(after.pay.total),
+    change.releasesCourier ? "" : moneyOf(after.pay.total),
+    change.releasesCourier && el("p", { class: "notice warn" }, gettext("If you accept, the job leaves your route.")),
     ...(hasAnswers ? answersInCard(change) : []),
     factList([
       [gettext("New trip"), trip(after)],
       [gettext("Until now"), `${trip(before)} · ${moneyOf(before.pay.total)}`],
       [gettext("Pickup from"), shortTime(after.pickupAfter)],
+      [gettext("Parcels"), change.stops[0].loaded?.parcels],
+      [gettext("Cash to collect"), cash ? money(cash, currencyOf(after.pay.total)) : ""],
     ]),
     el("ol", { class: "steps" }, ...routeOf(change).map((stop) => stopStep(stop))),
     el("p", { class: "quiet" }, gettext("Declining costs you nothing.")),

@@ -20,15 +20,7 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
-import {
-  dropoffOf,
-  isOpen,
-  latestAttempt,
-  missedStops,
-  returnSentence,
-  routeOf,
-  stopName,
-} from "/assets/shared/stops.js";
+import { dropoffOf, isOpen, missedStops, returnSentence, stopName } from "/assets/shared/stops.js";
 
 const amountLabel = () => gettext("Amount in {currency}", { currency: market.currency.code });
 const isoTime = (typed) => timestamp(typedTime(typed));
@@ -238,22 +230,6 @@ const stopChoice = (stops) =>
     {},
     stops.map((one) => [one.stopId, stopName(one).line]),
   );
-
-/** A stop that is open or has failed, and its new address. The drop-off comes first. */
-export function stop({ jobs: [job] }) {
-  const attempts = new Set([dropoffOf(job), ...routeOf(job).map((one) => latestAttempt(job, one))]);
-  const which = stopChoice([...attempts].filter(({ state }) => state !== "STOP_STATE_SERVED"));
-  const where = placeField(gettext("New address"), true);
-  const late = el("input", { type: "checkbox" });
-  return {
-    controls: [
-      field(gettext("Stop"), which),
-      where.control,
-      el("label", { class: "check" }, late, gettext("Allow drop-offs later than promised")),
-    ],
-    values: () => ({ change: { stopId: Number(which.value), place: where.place(), acceptLate: late.checked } }),
-  };
-}
 
 /** The stop at which the courier tries again. ``where``: the field for its new address, if it gets one. */
 export function secondAttempt({ jobs: [job] }, where = null) {

@@ -17,9 +17,10 @@ import {
   returnPlace,
   secondAttempt,
   settlement,
-  stop,
 } from "/assets/desk/action_fields.js";
 import { numberOf } from "/assets/desk/board.js";
+import { showChanges } from "/assets/desk/panel.js";
+import { openEditForm, openOrderForm } from "/assets/orders/form.js";
 import { cashHeld } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, toast } from "/assets/shared/elements.js";
@@ -58,7 +59,8 @@ const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent
 const CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
 // By kind of intervention: its name, when it is possible, the form's other fields, and the usual reasons. Those with a
-// method of their own concern one person or zone. The others go through Intervene, which has a preview.
+// method of their own concern one person or zone, and those with a form open it for one job.
+// The others go through Intervene, which has a preview.
 const CHOICES_OF_COURIER = {
   ASSIGN_JOB: { name: gettext("Assign to a courier"), possible: someIn(WAITING), fields: assignment, reasons: CHOICE },
   RESERVE_JOB: {
@@ -82,6 +84,12 @@ const CHOICES_OF_COURIER = {
   },
 };
 const JOB_ACTIONS = {
+  EDIT: { name: gettext("Edit"), possible: oneIn(OPEN), form: ({ jobId }) => openEditForm(jobId, showChanges) },
+  ORDER_AGAIN: {
+    name: gettext("Order again"),
+    possible: oneIn([...ENDED, "EXPIRED"]),
+    form: (job) => openOrderForm({ clientId: job.clientId, onPlaced: showChanges, like: job }),
+  },
   TRY_AGAIN: {
     name: FOLLOW_UPS.deliver,
     kind: "RECORD_STEP",
@@ -128,12 +136,6 @@ const JOB_ACTIONS = {
     reasons: [gettext("It has waited too long")],
   },
   REQUEUE_JOB: { name: gettext("Queue again"), possible: someIn(["EXPIRED"]), fields: delay, reasons: [CLIENT_ASKED] },
-  CHANGE_STOP: {
-    name: gettext("Correct a stop"),
-    possible: oneIn(OPEN),
-    fields: stop,
-    reasons: [WRONG_ADDRESS, CLIENT_ASKED],
-  },
   COMPLETE_JOB: {
     name: gettext("Complete for the courier"),
     fields: completion,
@@ -269,7 +271,9 @@ function possibleActions(about, only = null) {
       kind,
       ...action,
       open: () =>
-        openAction({ kind, ...action, subject: action.subject?.(about) ?? (action.method ? single : many) }, about),
+        action.form
+          ? action.form(about.jobs[0])
+          : openAction({ kind, ...action, subject: action.subject?.(about) ?? (action.method ? single : many) }, about),
     }));
 }
 

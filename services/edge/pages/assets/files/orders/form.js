@@ -1,4 +1,6 @@
-// The form for a new order, for an operator or a client. It shows the price before it places the job.
+// The form for an order, for an operator or a client. It shows the price before it places or changes the job.
+import { typedAmount } from "/assets/month/amounts.js";
+import { changeSentence, JobEdit, orderOf } from "/assets/orders/edit.js";
 import {
   AddressField,
   ClientField,
@@ -25,7 +27,9 @@ import {
 } from "/assets/shared/elements.js";
 import {
   distance,
+  epoch,
   localDate,
+  localTime,
   minutes,
   placeName,
   seconds,
@@ -40,17 +44,32 @@ import { dropoffOf, stopName } from "/assets/shared/stops.js";
 
 const MOST_STOPS = 8;
 const PAUSE_MS = 250;
+const TIMES = ["pickupAfter", "pickupBefore", "dropoffAfter", "dropoffBefore"];
 
 /**
  * Open the form. ``clientId``: the client, whom an operator can also choose in it. ``onPlaced(job)``: runs for each
- * placed job.
+ * placed job. ``like``: a job to order again.
  */
-export async function openOrderForm({ clientId = "", onPlaced = () => {} } = {}) {
+export async function openOrderForm({ clientId = "", onPlaced = () => {}, like = null } = {}) {
   try {
     await new OrderForm(await loadMarket(), clientId, (job) => {
       onPlaced(job);
       showPlaced(job, () => openOrderForm({ clientId, onPlaced }));
-    }).open();
+    }).open(like && orderOf(like, true));
+  } catch (problem) {
+    toast(problem.message);
+  }
+}
+
+/** Open the form with the present order of a job. ``onChanged()``: runs once the change is made or asked for. */
+export async function openEditForm(jobId, onChanged) {
+  const changed = (job) => {
+    onChanged();
+    toast(changeSentence(job) ?? gettext("Job #{number} is changed.", { number: job.number }));
+  };
+  try {
+    const [policy, { job }] = await Promise.all([loadMarket(), ask("JobService/GetJob", { jobId })]);
+    await new OrderForm(policy, job.clientId, changed, new JobEdit(job)).open(orderOf(job, false));
   } catch (problem) {
     toast(problem.message);
   }
@@ -99,6 +118,8 @@ function showPlaced(job, another) {
 }
 
 const text = (input) => input.value.trim() || undefined;
+const clockOf = (time) => (time ? localTime(epoch(time)).slice(11, 16) : "");
+const contactAt = (kind) => (kind === DELIVERY ? "dropoff" : "pickup");
 
 class OrderForm {
   // The address fields in the order of the trip, and the one that a click on the map fills.
@@ -113,11 +134,18 @@ class OrderForm {
   #placing = null;
   #pickupIsUsual = false;
 
-  constructor(policy, clientId, placed) {
+  // The order that the form began with, and its day. The parts for which the form has no field stay.
+  #order = {};
+  #day = "";
+
+  /** ``edit``: a JobEdit, if the form changes a job. */
+  constructor(policy, clientId, placed, edit = null) {
     const input = (attributes) => el("input", attributes);
     const time = () => input({ type: "time" });
     const changed = () => this.#changed();
     this.placed = placed;
+    this.edit = edit;
+    edit?.waive.addEventListener("change", changed);
     this.client = new ClientField(clientId, () => this.#clientChanged());
     [this.kind, this.kindField] = kindChoice(policy);
     this.pickup = this.#addressField(gettext("Pickup"));
@@ -135,6 +163,7 @@ class OrderForm {
       dropoffBefore: time(),
       reference: input({ maxlength: 64, autocomplete: "off" }),
       amount: input({ type: "number", min: 1, max: 10_000, placeholder: "1" }),
+      weight: input({ type: "number", min: 0, step: 0.001 }),
       collectMinorUnits: input(AMOUNT),
       goods: goodsChoice(gettext("As usual")),
       proof: choice({}, [
@@ -179,13 +208,17 @@ class OrderForm {
     );
     const extras = folded(
       gettext("Reference, cash and proof"),
-      fields([gettext("Reference"), inputs.reference], [gettext("Parcels"), inputs.amount]),
+      fields(
+        [gettext("Reference"), inputs.reference],
+        [gettext("Parcels"), inputs.amount],
+        [gettext("Weight in kg"), inputs.weight],
+      ),
       this.atDoor,
     );
     return el(
       "div",
       { class: "stack entries" },
-      el("div", { class: "who" }, this.client.element, this.kindField),
+      el("div", { class: "who", hidden: Boolean(this.edit) }, this.client.element, this.kindField),
       this.pickup.element,
       this.dropoff.element,
       el("div", {}, this.addStop),
@@ -197,16 +230,54 @@ class OrderForm {
     );
   }
 
-  async open() {
-    const submit = el("button", { class: "primary" }, gettext("Place the order"));
+  /** Show an order in the fields. */
+  #fill(order) {
+    const { inputs } = this;
+    const { load = {}, collectMinorUnits: cash } = order;
+    const start = order.pickupAfter ?? order.dropoffAfter;
+    this.#order = order;
+    this.#day = localDate(start ? epoch(start) : market.time);
+    if (this.#day < inputs.day.min) inputs.day.min = this.#day;
+    this.kind.value = order.kind;
+    this.pickup.set(order.pickup);
+    this.dropoff.set(order.dropoff);
+    const values = {
+      ...order,
+      ...order.content[contactAt(order.kind)],
+      ...Object.fromEntries(TIMES.map((name) => [name, clockOf(order[name])])),
+      day: this.#day,
+      amount: order.kind === DELIVERY ? load.parcels : load.persons,
+      weight: load.weightGrams / 1000,
+      collectMinorUnits: cash && typedAmount(cash),
+    };
+    for (const [name, input] of Object.entries(inputs).filter(([one]) => values[one])) {
+      input.value = values[name];
+      if (name !== "day") input.closest("details")?.setAttribute("open", "");
+    }
+    for (const stop of order.stops) this.#addStop(stop);
+  }
+
+  /** ``order``: a JobSpec to begin with. */
+  async open(order) {
+    const submit = el(
+      "button",
+      { class: "primary" },
+      this.edit ? gettext("Save the changes") : gettext("Place the order"),
+    );
     const form = el(
       "form",
       { class: "order", novalidate: true, onsubmit: attempting(this.error, () => this.#place()) },
       this.#entries(),
-      el("div", { class: "where" }, this.canvas, this.hint),
+      el("div", { class: "where" }, this.canvas, this.hint, this.edit?.element),
       el("div", { class: "last" }, this.error, this.price, submit),
     );
-    this.#dialog = openDialog(gettext("New order"), form, "wide");
+    const title = this.edit ? gettext("Edit job #{number}", this.edit.job) : gettext("New order");
+    this.#dialog = openDialog(title, form, "wide");
+    if (order) {
+      this.#fill(order);
+      this.#aimed = this.dropoff;
+      submit.focus({ preventScroll: true });
+    }
     this.#dialog.addEventListener("close", () => {
       clearTimeout(this.#timer);
       this.#map?.gl.remove();
@@ -245,7 +316,7 @@ class OrderForm {
     return stop;
   }
 
-  #addStop() {
+  #addStop(ordered = {}) {
     const stop = this.#addressField(gettext("Stop"));
     const remove = () => {
       this.#stops = this.#stops.filter((one) => one !== stop);
@@ -253,7 +324,10 @@ class OrderForm {
       this.dropoff.input.focus();
       this.#changed();
     };
+    stop.ordered = ordered;
+    stop.set(ordered.place ?? null);
     stop.notes = el("input", {
+      value: ordered.details?.instructions,
       maxlength: 1000,
       "aria-label": gettext("Notes for this stop"),
       placeholder: gettext("Notes for this stop"),
@@ -328,10 +402,13 @@ class OrderForm {
     this.inputs.amount.labels[0].textContent = isDelivery ? gettext("Parcels") : gettext("Persons");
     this.addStop.hidden = this.#stops.length >= MOST_STOPS + 2;
     this.rememberLine.hidden =
-      !this.client.profile || !this.pickup.place || placeName(usual) === placeName(this.pickup.place);
+      Boolean(this.edit) ||
+      !this.client.profile ||
+      !this.pickup.place ||
+      placeName(usual) === placeName(this.pickup.place);
     this.#aim(this.#aimed ?? this.#stops.find(({ place }) => !place) ?? this.dropoff);
     this.#draw(fit);
-    const request = this.#problems().length ? null : this.#request(false);
+    const request = this.#problems().length ? null : this.#request(Boolean(this.edit));
     if (request && JSON.stringify(request) === JSON.stringify(this.asked)) return;
     this.asked = request;
     clearTimeout(this.#timer);
@@ -346,11 +423,17 @@ class OrderForm {
     if (request) this.#timer = setTimeout(() => this.#quote(request), PAUSE_MS);
   }
 
+  async #askPrice(request) {
+    if (this.edit) return await this.edit.quote(request);
+    return (await ask("JobService/QuoteJob", { requestId: requestId(), ...request })).quote;
+  }
+
   async #quote(request) {
     try {
-      const { quote } = await ask("JobService/QuoteJob", { requestId: requestId(), ...request });
+      const quote = await this.#askPrice(request);
       if (request !== this.asked) return;
       this.#showPrice(quote);
+      if (this.edit) return;
       const route = await ask("JobService/GetJobRoute", { jobId: quote.quoteId }).catch(() => ({}));
       if (request === this.asked) this.#map?.setLine(lineOf(route));
     } catch (problem) {
@@ -363,9 +446,10 @@ class OrderForm {
 
   #showPrice(quote) {
     const arrival = quote.arrival && gettext("arrives about {time}", { time: shortTime(quote.arrival.medianTime) });
-    this.#priced = moneyOf(quote.fare.total);
+    const price = moneyOf(quote.fare.total);
+    this.#priced = `${price} ${quote.notes ?? ""}`;
     this.price.replaceChildren(
-      el("strong", {}, this.#priced),
+      el("strong", {}, price),
       el(
         "span",
         { class: "quiet" },
@@ -373,7 +457,17 @@ class OrderForm {
           .filter(Boolean)
           .join(" · "),
       ),
+      quote.notes ?? "",
     );
+  }
+
+  /** Return a time of day on the chosen day. ``ordered``: the time that it replaces, which can be on a later day. */
+  #time(ordered, clock = clockOf(ordered)) {
+    const day = this.inputs.day.value;
+    if (!clock) return undefined;
+    if (clock === clockOf(ordered) && day === this.#day) return ordered;
+    const laterS = ordered ? Math.max(epoch(localDate(epoch(ordered))) - epoch(this.#day), 0) : 0;
+    return timestamp(typedTime(`${timestamp(epoch(day) + laterS).slice(0, 10)}T${clock}`));
   }
 
   /**
@@ -383,19 +477,30 @@ class OrderForm {
   #request(withTexts) {
     const { inputs } = this;
     const isDelivery = this.kind.value === DELIVERY;
-    const at = (input) => (input.value ? timestamp(typedTime(`${inputs.day.value}T${input.value}`)) : undefined);
+    const order = this.#order.kind === this.kind.value ? this.#order : {};
     const spec = {
+      ...order,
       kind: this.kind.value,
       pickup: this.pickup.place,
       dropoff: this.dropoff.place,
-      stops: this.#stops
-        .slice(1, -1)
-        .map(({ place, notes }) => ({ place, details: withTexts ? { instructions: text(notes) } : undefined })),
+      stops: this.#stops.slice(1, -1).map(({ ordered, place, notes }) => ({
+        ...ordered,
+        place,
+        after: this.#time(ordered.after),
+        before: this.#time(ordered.before),
+        details: withTexts ? { ...ordered.details, instructions: text(notes) } : undefined,
+      })),
     };
-    for (const name of ["pickupAfter", "pickupBefore", "dropoffAfter", "dropoffBefore"]) spec[name] = at(inputs[name]);
+    for (const name of TIMES) spec[name] = this.#time(order[name], inputs[name].value);
     // Otherwise a courier would leave now and wait at the door, at the client's expense.
-    if (Date.parse(spec.dropoffAfter) > market.time * 1000) spec.pickupAfter ??= spec.dropoffAfter;
-    if (inputs.amount.value) spec.load = { [isDelivery ? "parcels" : "persons"]: Number(inputs.amount.value) };
+    const waits = spec.dropoffAfter !== order.dropoffAfter && epoch(spec.dropoffAfter) > market.time;
+    if (waits && !this.edit?.job.stops[0].endTime && (!spec.pickupAfter || spec.pickupAfter === order.dropoffAfter))
+      spec.pickupAfter = spec.dropoffAfter;
+    spec.load = {
+      ...order.load,
+      [isDelivery ? "parcels" : "persons"]: Number(inputs.amount.value || (order.load ? 0 : 1)),
+      weightGrams: Math.round(inputs.weight.value * 1000),
+    };
     if (isDelivery)
       Object.assign(spec, {
         collectMinorUnits: minorUnitsOf(inputs.collectMinorUnits.value),
@@ -403,6 +508,7 @@ class OrderForm {
         proof: text(inputs.proof),
       });
     const details = {
+      ...order.content?.[contactAt(spec.kind)],
       contactName: text(inputs.contactName),
       phone: text(inputs.phone),
       instructions: text(inputs.instructions),
@@ -410,9 +516,9 @@ class OrderForm {
     if (withTexts)
       Object.assign(spec, {
         reference: text(inputs.reference),
-        content: { [isDelivery ? "dropoff" : "pickup"]: details },
+        content: { ...order.content, [contactAt(spec.kind)]: details },
       });
-    return { clientId: this.client.profile.personId, spec };
+    return { clientId: this.client.profile.personId, spec, waiveHigherFare: this.edit?.waive.checked };
   }
 
   // --- Errors
@@ -486,19 +592,23 @@ class OrderForm {
     const request = this.#request(true);
     const key = JSON.stringify(request);
     const shown = this.#priced;
+    if (this.edit) clearTimeout(this.#timer); // a later quote would replace the one below
     if (this.#placing?.key !== key) {
-      const { quote } = await ask("JobService/QuoteJob", { requestId: requestId(), ...request });
+      const quote = await this.#askPrice(request);
       this.#showPrice(quote);
-      this.#placing = { key, requestId: requestId(), quoteId: quote.quoteId };
+      this.#placing = { key, requestId: requestId(), quote };
+      const price = moneyOf(quote.fare.total);
       if (this.#priced !== shown)
-        throw new Error(gettext("The price is {price}. Place the order to accept it.", { price: this.#priced }));
+        throw new Error(
+          this.edit
+            ? gettext("The price is {price}. Save again to accept it.", { price })
+            : gettext("The price is {price}. Place the order to accept it.", { price }),
+        );
     }
     await this.client.save(this.remember.checked && !this.rememberLine.hidden ? this.pickup.place : undefined);
-    const { job } = await ask("JobService/PlaceJob", {
-      requestId: this.#placing.requestId,
-      clientId: request.clientId,
-      quoteId: this.#placing.quoteId,
-    });
+    const { quote, requestId: id } = this.#placing;
+    const { job } = await (this.edit?.accept(quote, id) ??
+      ask("JobService/PlaceJob", { requestId: id, clientId: request.clientId, quoteId: quote.quoteId }));
     this.#dialog.close();
     this.placed(job);
   }

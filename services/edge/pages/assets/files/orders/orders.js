@@ -1,6 +1,7 @@
 // The page /orders: a client's own jobs, and what the client can do with each.
+import { changeSentence } from "/assets/orders/edit.js";
 import { DELIVERY } from "/assets/orders/fields.js";
-import { openOrderForm, trackingField } from "/assets/orders/form.js";
+import { openEditForm, openOrderForm, trackingField } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
 import { ask, feed, loadMarket, requestId } from "/assets/shared/calls.js";
 import {
@@ -140,6 +141,8 @@ function openJob(jobId) {
   });
   const offers = {
     cancel: () => button(gettext("Cancel the order"), () => confirmCancel(job), { class: "danger" }),
+    edit: () => button(gettext("Edit"), () => openEditForm(jobId, load)),
+    again: () => button(gettext("Order again"), () => openOrderForm({ clientId, onPlaced: load, like: job })),
     ready: () => button(gettext("Ready for pickup"), ready, { class: "primary", icon: "check" }),
   };
   showOpened = () => {
@@ -149,7 +152,11 @@ function openJob(jobId) {
     showItems(body, [job], () => jobId, details);
     showItems(
       actions,
-      [isWaiting && "cancel", isWaiting && job.kind === DELIVERY && !isReady && "ready"].filter(Boolean),
+      [
+        isWaiting && "cancel",
+        OPEN.includes(job.state) ? "edit" : "again",
+        isWaiting && job.kind === DELIVERY && !isReady && "ready",
+      ].filter(Boolean),
       String,
       (name) => offers[name](),
     );
@@ -196,6 +203,7 @@ function details(job) {
     "div",
     { class: "stack" },
     el("p", { class: "buttons" }, badge(...jobState(job)), timeOf(job)),
+    changeSentence(job) && el("p", { class: "notice warn" }, changeSentence(job)),
     el("ol", { class: "steps" }, ...routeOf(job).map(stopItem)),
     factsOf(job),
     ...(job.proofs ?? []).map(({ sha256 }) => proofImage(job.jobId, sha256)),
