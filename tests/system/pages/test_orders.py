@@ -228,7 +228,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     page, shop, start_s = visit.page, f"florist-of-{role}", int(time.time()) + 86_400
     spec = job_pb.JobSpec(
         kind=types_pb.JOB_KIND_DELIVERY,
-        pickup=place_at("Mill Rd 99"),
+        pickup=place_at(beside(ALDOSA, 0.2, 1)),
         dropoff=place_at("Carrer Major 7a"),
         stops=[{"place": place_at("Hauptstr 12"), "details": {"contact_name": "Cat"}, "collect_minor_units": 300}],
         pickup_after={"seconds": start_s},
