@@ -128,6 +128,8 @@ def edit_job(
         changed.corrected_metres = ceil(corrected)
     else:
         _price(state, job, changed, courier_position(state, job, seen), surge, now_us)
+    if job.goods != changed.goods:
+        changed.ClearField("estimated_ready_time")  # only a meal has to be prepared
     move_arrival(state, job, changed, now_us)
     if deadline_us(job) != deadline_us(changed) or wanted_us(job) != wanted_us(changed) or job.goods != changed.goods:
         _set_promise(changed, promised_us(changed, state.rules_of(job)))

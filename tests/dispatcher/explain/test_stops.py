@@ -12,9 +12,13 @@ from dispatcher.explain.privacy import job_for_vendor, redact_job_for_courier
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.log.ack_log import AckCheck
 from dispatcher.log.privacy.old_positions import coarse, rewrite_places
+from dispatcher.market import Market
+from dispatcher.market.job_model.stops import DROPOFF_ID
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_CHANGE_STOP
 from tests.support.kit import Bench, north, place_at
 from tests.support.logs import violations
+from tests.support.market.changes import move_stop
 
 PRIVATE = (b"Rita", b"Aspirin", b"Elm Street")
 
@@ -89,3 +93,17 @@ def test_the_log_confirms_the_acknowledged_choices_and_the_reports_that_name_a_f
         missing.append(len(list(check.missing())))
     assert list(dict.fromkeys(missing)) == [5, 4, 3, 2, 1, 0]
     assert violations(bench.log) == []
+
+
+def test_an_edit_and_a_correction_of_an_earlier_version_are_applied_and_explained() -> None:
+    bench = Bench()
+    bench.assign()
+    move_stop(bench, DROPOFF_ID, place_at(north(1500)))
+    quoted, acted, changed = bench.log[-3:]
+    words = Narrator(bench.market)
+    assert entry_of(quoted, words).sentence.startswith("An operator asked for the price")
+    assert "edited the job" in entry_of(acted, words).sentence
+    acted.operator_acted.intervention.kind, changed.stop_changed.stop_id = INTERVENTION_KIND_CHANGE_STOP, DROPOFF_ID
+    assert "corrected a stop" in entry_of(acted, words).sentence
+    assert entry_of(changed, words).sentence == "The drop-off changed."
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()

@@ -230,7 +230,9 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
         kind=types_pb.JOB_KIND_DELIVERY,
         pickup=place_at(beside(ALDOSA, 0.2, 1)),
         dropoff=place_at("Carrer Major 7a"),
-        stops=[{"place": place_at("Hauptstr 12"), "details": {"contact_name": "Cat"}, "collect_minor_units": 300}],
+        stops=[
+            {"place": place_at(beside(ALDOSA, 0.2, 2)), "details": {"contact_name": "Cat"}, "collect_minor_units": 300}
+        ],
         pickup_after={"seconds": start_s},
         dropoff_before={"seconds": start_s + 90_000},
         load={"parcels": 2, "weight_grams": 1500},
@@ -251,17 +253,13 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     await page.get_by_role("button", name="Edit", exact=True).click()
     await expect(page.get_by_label("Cash to collect")).to_have_value("30.00")
     await page.get_by_label("Cash to collect").fill("5")
-    await visit.choose("Drop-off", "Carrer Major 5, Bixes", "Carrer Major 5")
-    await expect(page.locator(".order .price")).to_contain_text("The price was")
+    await visit.choose("Drop-off", "Carrer Major 5, Aldosa", "Carrer Major 5")
+    await expect(page.locator(".price strong")).to_be_visible()
     await check_accessible(page)
-    await page.screenshot(path=f"/tmp/w/edit_{role}.png")  # SHOT
-    await page.set_viewport_size({"width": 390, "height": 900})  # SHOT
-    await page.screenshot(path=f"/tmp/w/edit_{role}2.png")  # SHOT
-    await page.set_viewport_size({"width": 1440, "height": 900})  # SHOT
     await visit.press("Save the changes")
     await expect(page.locator("form.order")).to_be_hidden()
     wanted, edited = order_of(job), order_of(await visit.operator.job(job.job_id))
-    assert "Bixes" in edited.dropoff.label
+    assert "Major 5" in edited.dropoff.label
     wanted.MergeFrom(job_pb.JobSpec(collect_minor_units=500, dropoff=edited.dropoff))
     assert edited == wanted
 
