@@ -52,8 +52,6 @@ from services.worker.views.page_tokens import decode_page_token, page_token
 
 # A call ends after this many rows, or after the row in which this many wall seconds have passed.
 PAGE_ROWS, PAGE_S = 50, 3.0
-# Before the id of a job, this tells the change that a call has made from the job that it has placed.
-CHANGE = "change:"
 
 
 @dataclass(slots=True)
@@ -159,9 +157,9 @@ class Import:
                 return
         await self._repeat(row, order, earlier, setting)
 
-    def _request(self, job_id: str) -> commands.Identity:
-        """Return the identity of the call for one of its jobs. Pages and choices do not change it."""
-        return identity_of(self.call)._replace(name=(job_id, self.call.request.request_id), digest=0)
+    def _request(self, *item: str) -> commands.Identity:
+        """Return the identity of the call for a job, or for its change. Pages and choices play no part."""
+        return identity_of(self.call)._replace(name=(*item, self.call.request.request_id), digest=0)
 
     async def _job(self, job_id: str) -> job_pb.Job | None:
         if (job := queries.jobs(self.served.market).get(job_id)) is not None:
@@ -225,13 +223,13 @@ class Import:
                 await self._describe_job(row, order, setting)
             _show(row, job)
             row.status = pb.IMPORT_STATUS_PLACED
-        elif self._has_done(CHANGE + job.job_id):
+        elif self._has_done(job.job_id, "change"):
             row.status = _outcome(job)
         else:
             await self._compare(row, order, job, setting)
 
-    def _has_done(self, item: str) -> bool:
-        return not self.call.request.preview and bool(self.served.market.subject(self._request(item)))
+    def _has_done(self, *item: str) -> bool:
+        return not self.call.request.preview and bool(self.served.market.subject(self._request(*item)))
 
     async def _compare(self, row: pb.ImportedRow, order: Order, job: job_pb.Job, setting: Setting) -> None:
         """Add the differences between an order and its job to ``row``, and price or make the change."""
@@ -270,7 +268,7 @@ class Import:
             change = await served.submit(quoting, lambda now: copied(queries.job(now, row.job_id).change))
             _show_price(row, change)
             accepted = pb.ChangeJobRequest(client_id=row.client_id, job_id=row.job_id, change_id=change.change_id)
-            accepting = command(accepted, identity=self._request(CHANGE + row.job_id))
+            accepting = command(accepted, identity=self._request(row.job_id, "change"))
             row.status = await served.submit(accepting, lambda now: _outcome(queries.job(now, row.job_id)))
 
 

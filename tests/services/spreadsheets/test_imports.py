@@ -19,6 +19,7 @@ from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import ordered
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
 from gig.v1.job_pb2 import Job
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.types_pb2 import GOODS_EXPRESS
@@ -187,6 +188,26 @@ async def test_a_corrected_row_changes_only_its_columns_and_only_on_request(
         done = await sent(named | {column: text}, apply_changes=True, request_id=shop)
         assert (done.status, done.fare) == (pb.IMPORT_STATUS_CHANGED, shown.fare), done
     assert (await sent(whole | {column: text})).status == ALREADY
+
+
+async def test_a_shops_correction_asks_the_courier_and_an_operators_applies_at_once(market, shop) -> None:
+    (first,) = await send(market, shop, as_csv([HEADER, ["A", HOUSE, SHOP]]))
+    online = {"profile": {"vehicle_type": "VEHICLE_TYPE_CAR"}, "position": first.spec.pickup.position}
+    await market.couriers.GoOnline(GoOnlineRequest(request_id=shop, courier_id="bo", online=online))
+    assigned = await market.operations.Intervene(
+        operations_pb.InterveneRequest(
+            request_id=shop,
+            operator_id="olu",
+            reason="By phone",
+            kind="INTERVENTION_KIND_ASSIGN_JOB",
+            job_ids=[first.job_id],
+            assignment={"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "By phone"},
+        )
+    )
+    assert queries.job(market.host.served.market, first.job_id).courier_id == "bo", str(assigned)
+    for by, status in ("", pb.IMPORT_STATUS_CHANGE_ASKED), ("olu", pb.IMPORT_STATUS_CHANGED), ("", ALREADY):
+        (row,) = await send(market, shop, as_csv([HEADER, ["A", OTHER, SHOP]]), by, apply_changes=True)
+        assert row.status == status, row
 
 
 async def test_a_correction_that_no_vehicle_can_carry_is_an_error_with_its_difference(market, shop) -> None:

@@ -120,16 +120,16 @@ def test_neither_the_table_nor_the_router_has_places_in_tunnels_or_on_ferries(ro
     ],
 )
 async def test_a_door_is_on_its_street_and_not_on_the_road_behind_it(tmp_path, tags, label, blocks) -> None:
-    town = StreetMap()
-    town.way((0, 0), (0, 5), (0, 10), name="Schulstraße")
-    town.way((0, 0), (0.3, 0), (0.3, 10), (0, 10), **tags)
-    assert prepare(town.write(tmp_path / "town.osm"), "--profile", "car").exit_code == 0
-    query = RouteQuery(town.place(0, 3), town.place(0.25, 4), Profile.CAR, end_label=label)
-    with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(tmp_path / "town"), Profile.CAR)) as url:
+    city = StreetMap()
+    city.way((0, 0), (0, 5), (0, 10), name="Schulstraße")
+    city.way((0, 0), (0.3, 0), (0.3, 10), (0, 10), **tags)
+    assert prepare(city.write(tmp_path / "city.osm"), "--profile", "car").exit_code == 0
+    query = RouteQuery(city.place(0, 3), city.place(0.25, 4), Profile.CAR, end_label=label)
+    with osrm.running_routed(osrm.install_osrm(), osrm.graph_of(folder_of(tmp_path / "city"), Profile.CAR)) as url:
         async with new_session() as session:
             assert (await RouterClient(session, url).route(query)).metres / BLOCK_M == pytest.approx(blocks, abs=0.1)
     if not label:
-        assert town.blocks(RoadTable(tmp_path / "town"), (0, 3), (0.25, 4)) == pytest.approx(blocks, abs=0.5)
+        assert city.blocks(RoadTable(tmp_path / "city"), (0, 3), (0.25, 4)) == pytest.approx(blocks, abs=0.5)
 
 
 def test_the_command_names_the_network_its_profiles_and_its_islands(prepared) -> None:
