@@ -18,6 +18,9 @@ from matching.problem.jobs import OpenJobs, Rides
 # A round is large if it has this many jobs, or less than this much work for each job.
 LARGE_JOBS, LARGE_WORK_PER_JOB_S = 200, 0.02
 
+# While couriers are scarce, the spread of a ready time counts as at most this: a wait then delays other jobs.
+BUSY_SPREAD_S = 150.0
+
 
 # --- Settings from the policy
 
@@ -67,22 +70,17 @@ class Weights:
 class Sharing:
     """The rules for couriers who serve several jobs at a time.
 
-    - ``jobs_per_offer``: the maximum number of new jobs in one offer. Their pickups lie within ``pickup_spread_s`` of
-      travel, and their ready times within ``ready_spread_s``.
+    - ``jobs_per_offer``: the maximum number of new jobs in one offer. Only the route search and plug-ins make bundles.
     - ``jobs_per_courier``: the maximum number of jobs that a courier has in progress.
     - ``one_pickup``: the new jobs of an offer are collected in one visit, when the last of them is ready.
     - ``insertion``: where new stops may go. The first ``frozen_stops`` of a plan never move.
-    - ``lookahead_loads``: how many consecutive loads (offers) a round plans for a courier. It offers only the first.
     """
 
     jobs_per_offer: int = 1
     jobs_per_courier: int = 1
-    pickup_spread_s: float = 0.0
-    ready_spread_s: float = 0.0
     one_pickup: bool = False
     insertion: Insertion = Insertion.APPEND
     frozen_stops: int = 0
-    lookahead_loads: int = 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,18 +159,16 @@ class Problem:
     @property
     def has_routes(self) -> bool:
         """Whether a courier may serve several jobs at a time, or one after the other."""
-        sharing = self.sharing
-        plans_ahead = self.solver is Solver.ROUTE_SEARCH or sharing.lookahead_loads > 1
-        return plans_ahead or sharing.jobs_per_offer > 1 or bool(len(self.couriers.plans))
+        return self.solver is Solver.ROUTE_SEARCH or self.sharing.jobs_per_offer > 1 or bool(len(self.couriers.plans))
 
     @property
     def is_large(self) -> bool:
-        """Whether the round has too many jobs for its work limit to solve every relaxation exactly."""
+        """Whether the round has many jobs, or little work for each of them."""
         return len(self.jobs) >= min(LARGE_JOBS, self.budget_s / LARGE_WORK_PER_JOB_S)
 
-    def start_budget(self, done_s: float = 0.0, slowdown: float = 1.0) -> DeterministicTime:
+    def start_budget(self) -> DeterministicTime:
         """Return the budget, with a safety stop that counts from now. See ``DeterministicTime.start``."""
-        return DeterministicTime.start(self.budget_s, self.stop_after_s, done_s, slowdown)
+        return DeterministicTime.start(self.budget_s, self.stop_after_s)
 
     def reach_s(self) -> Floats:
         """Return the longest travel time to each pickup, shape (jobs,).
@@ -181,6 +177,16 @@ class Problem:
         """
         waited_s = np.maximum(-self.jobs.ready_in_s, 0)
         return np.minimum(self.max_reach_s + waited_s, max(self.widest_reach_s, self.max_reach_s))
+
+    def early_s(self) -> Floats:
+        """Return how long before its estimated ready time a courier should reach each pickup, shape (jobs,).
+
+        As in the newsvendor problem, the cheaper an early courier is, the lower the quantile. The time grows with the
+        share of idle couriers whom no other urgent job needs. It is at most the spread, because waiting is paid.
+        """
+        spread_s, idle = self.jobs.ready_spread_s, int(self.couriers.idle.sum())
+        spare_share = (idle + 1 - int((~self.jobs.is_parcel).sum())) / max(idle, 1)
+        return np.minimum(spread_s, np.maximum(spare_share * spread_s, BUSY_SPREAD_S))
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, without other jobs in between."""

@@ -21,7 +21,6 @@ class Assignment:
     - ``planned`` (jobs,): the courier who is planned to serve the job after other work, or MISSING.
     - ``price`` (couriers,): the dual price: the cost that a second, identical courier would save.
     - ``digest``: a hash of the candidates and their costs.
-    - ``bound``: a proven lower bound of the total cost.
     - ``fell_back``: whether the solver failed or ran out of time, so that the round used a simpler method.
     - ``matcher``: the name of the plug-in that made the choice; empty for the policy's solver.
     - ``door``: as in ``Choice``.
@@ -37,7 +36,6 @@ class Assignment:
     price: Ints
     candidates: Candidates
     digest: int
-    bound: int
     fell_back: bool = False
     matcher: str = ""
     door: Ints | None = None
