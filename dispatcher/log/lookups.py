@@ -103,6 +103,12 @@ async def list_jobs(
     return [(row["entered"], job_pb.Job.FromString(row["body"])) for row in rows]
 
 
+async def newest_jobs(pool: asyncpg.Pool, market_id: str, client_id: str, limit: int) -> list[job_pb.Job]:
+    """Return the jobs that a client has placed, newest first. Quotes do not count."""
+    rows = await pool.fetch(query("newest_jobs"), market_id, client_id, limit)
+    return [job_pb.Job.FromString(row["body"]) for row in rows]
+
+
 async def statement(
     pool: asyncpg.Pool, market_id: str, worker_id: str, start_us: int | None, end_us: int | None, job_id: str
 ) -> tuple[list[PayLine], list[PayLine]]:

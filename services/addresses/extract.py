@@ -25,14 +25,14 @@ from scipy.spatial import KDTree
 from geo.travel.models import StraightLine
 from geo.units import Point
 from gig.v1 import job_service_pb2 as pb
-from services.addresses.index import TABLES, file_of
+from services.addresses.index import file_of
 from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET
 from services.addresses.words import joined, words_of
 
 # Classes of settlements, the largest first, and the metres for which each usually reaches.
 REACH_M = dict(zip(("city", "town", "village", "hamlet"), (8000.0, 2500.0, 1200.0, 400.0), strict=True))
 # A larger settlement is in the context of a place up to this multiple of its reach.
-CONTEXT_REACHES = 3.0
+CONTEXT_REACHES = 2.0
 # Borders are unknown, so each settlement or district within these metres is in the context too.
 NEIGHBOUR_M = 1000.0
 # Classes of the parts of a city, and the metres within which a label names them.
@@ -69,12 +69,12 @@ class Feature:
 def write_addresses(extract: Path, network: Path) -> None:
     """Write the file of addresses beside a road network. Raises OSError, and RuntimeError for a damaged extract.
 
-    It is a ZIP file with a CSV file for each table of the index. The same extract gives the same bytes.
+    It is a ZIP file with one CSV file of names and one of points. The same extract gives the same bytes.
     """
     features = [feature for tags, points in _tagged(extract) for feature in _features(tags, points)]
     rows = _rows(features)
     with zipfile.ZipFile(file_of(network), "w") as archive:
-        for table in TABLES:
+        for table in rows:
             member = zipfile.ZipInfo(f"{table}.csv")
             member.compress_type = zipfile.ZIP_DEFLATED
             with io.TextIOWrapper(archive.open(member, "w", force_zip64=True), "utf-8", newline="") as file:
@@ -218,11 +218,11 @@ def _groups(features: Sequence[Feature]) -> Iterable[list[int]]:
 
 
 def _rows(features: Sequence[Feature]) -> dict[str, list[Sequence[object]]]:
-    """Return the rows of each table of the index, with the columns of TABLES."""
-    rows: dict[str, list[Sequence[object]]] = {table: [] for table in TABLES}
+    """Return the rows of names and points, as in ``index.TABLES``. The index adds the terms when it loads them."""
+    rows: dict[str, list[Sequence[object]]] = {"address_name": [], "address_point": []}
     if not features:
         return rows
-    areas, vocabulary = list(_areas(features)), set[str]()
+    areas = list(_areas(features))
     for name_id, group in enumerate(_groups(features)):
         houses = {
             (features[index].house_number, areas[index][0]): index for index in group if features[index].house_number
@@ -232,19 +232,14 @@ def _rows(features: Sequence[Feature]) -> dict[str, list[Sequence[object]]]:
         names = [*dict.fromkeys(name for index in parts or group for name in features[index].names)][:MAX_NAMES]
         area = Counter(areas[index][0] for index in houses.values() or group).most_common(1)[0][0]
         context = ", ".join(sorted({part for index in group for part in (areas[index][0], *areas[index][1]) if part}))
-        name_words = {word for name in names for word in (*words_of(name), joined(words_of(name)))}
-        words = name_words | {word for part in context.split(", ") for word in words_of(part)}
-        vocabulary |= words
         kind = features[parts[0]].kind if parts else STREET
-        lexemes = " ".join(sorted(name_words)), " ".join(sorted(words))
-        rows["address_name"].append((name_id, kind, ";".join(names), area, context, _text(_middle(points)), *lexemes))
+        rows["address_name"].append((name_id, kind, ";".join(names), area, context, _text(_middle(points))))
         if any(features[index].is_address for index in parts):
             rows["address_point"] += [(name_id, "", "", "", _text(point)) for point in dict.fromkeys(points)]
         rows["address_point"] += [
             (name_id, number, words_of(number)[0], house_area, _text(features[index].points[0]))
             for (number, house_area), index in houses.items()
         ]
-    rows["address_word"] = [(word,) for word in sorted(vocabulary)]
     return rows
 
 

@@ -7,13 +7,17 @@ with the same file share one index.
 from __future__ import annotations
 
 import asyncio
+import csv
 import hashlib
+import io
 import logging
 import math
 import zipfile
 from collections.abc import Iterable
+from dataclasses import replace
+from functools import cache
 from pathlib import Path
-from typing import BinaryIO, cast
+from typing import IO, BinaryIO, cast
 
 import asyncpg
 
@@ -23,17 +27,30 @@ from dispatcher.log.sql import DATABASE_ERRORS, query
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate, difference
-from services.addresses.words import FILLERS, STREET_TYPES, digits_of, joined, synonyms, words_of
+from services.addresses.words import (
+    FILLERS,
+    STREET_TYPES,
+    compounds,
+    digits_of,
+    joined,
+    postcodes_in,
+    synonyms,
+    terms_of,
+    words_of,
+)
+from services.addresses.written import split_country
 from services.runtime.logs import redact_error
 
 log = logging.getLogger(__name__)
 
-# The tables of the index, with the columns that the file holds.
+# The tables of the index, with the columns that a load fills.
 TABLES = {
     "address_name": ("name_id", "kind", "names", "area", "context", "position", "name_words", "words"),
     "address_point": ("name_id", "house_number", "first_word", "area", "position"),
     "address_word": ("word",),
 }
+# The version of ``terms_of``. With a new one, each server builds its index again from the same file.
+TERMS_VERSION = 2
 # Wall seconds until a failed load begins again, and the limit of each of its statements.
 RETRY_S, LOAD_LIMIT_S = 10.0, 3600.0
 # Queries that a process runs at a time, so that the log always gets a connection.
@@ -98,8 +115,9 @@ class AddressIndex:
             async with connection.transaction():
                 await connection.execute(query("lock_addresses"))
                 if await connection.fetchval(query("add_address_index"), digest):
+                    files = await asyncio.to_thread(_table_files, archive)
                     for table, columns in TABLES.items():
-                        with cast(BinaryIO, archive.open(f"{table}.csv")) as rows:  # asyncpg reads it in a thread
+                        with cast(BinaryIO, files[table]) as rows:  # asyncpg reads it in a thread
                             await connection.copy_to_table(table, source=rows, columns=columns, format="csv")
                     await connection.execute(query("finish_address_index"))
                     log.info("loaded the addresses of %s", self._file)
@@ -108,27 +126,52 @@ class AddressIndex:
         finally:
             connection.terminate()
 
-    async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:  # noqa: ARG002
-        """Return the streets, houses and places that have all words of a text, or else all but one."""
-        words = words_of(text)
+    async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:
+        """Return the streets, houses and places with all words of a text, or all but one, or those of its street."""
+        words = terms_of(text)
         if not words:
             return []
         index_id, whole = await self._index_id(), joined(words)
-        needed = [*dict.fromkeys([word for word in words if not _is_optional(word)] or words)]
-        forms = await self._forms(index_id, needed, words[-1], whole)
-        known = [word for word in needed if forms[word]]
-        # Without a word that the index lacks, the others must still be half of the text and more than a type of street.
-        attempts = [[known], [known[:at] + known[at + 1 :] for at in range(len(known))]]
-        for attempt in attempts:
+        needed = _needed(split_country(words)[0] if is_finished else words) or _needed(words) or words
+        runs = compounds(words)
+        forms = {word: f"'{word}'" for (word,) in await self._fetch("known_address_words", index_id, [*runs])}
+        forms |= await self._forms(index_id, needed, words[-1], whole)
+        spellings = [needed] + [
+            [run, *(word for word in needed if word not in words[parts])]
+            for run, parts in runs.items()
+            if forms.get(run)
+        ]
+        known = [[word for word in spelling if forms[word]] for spelling in spellings]
+        all_but_one = [one[:at] + one[at + 1 :] for one in known for at in range(len(one))]
+        numbered = [_needed(terms_of(part)) for part in text.split(",") if digits_of(part)]
+        streets = [one for one in numbered if one and all(map(forms.get, one))]
+        for attempt in (known, all_but_one + streets):
+            # Without some words, the others must still be half of the text and more than a type of street.
             choices = [
-                one for one in attempt if one == needed or (2 * len(one) >= len(needed) and set(one) - STREET_TYPES)
+                one
+                for one in attempt
+                if one in spellings + streets or (2 * len(one) >= len(needed) and set(one) - STREET_TYPES)
             ]
             wanted = _any([*(_all(forms[word] for word in one) for one in choices), forms[whole]])
-            in_name = _any(forms[word] for word in (*known, whole))
-            arguments = index_id, wanted, in_name, forms[whole] or None, words, *(focus or (None, None)), MAX_NAMES
-            if wanted and (rows := await self._fetch("search_addresses", *arguments)):
-                return [_candidate(row) for row in rows]
+            full_name = _any(forms.get(word, "") for word in (whole, *runs)) or None
+            queries = wanted, _any(forms.values()), full_name, words + words_of(text)
+            if wanted and (
+                rows := await self._fetch("search_addresses", index_id, *queries, *(focus or (None, None)), MAX_NAMES)
+            ):
+                return await self._with_postcodes(index_id, [*map(_candidate, rows)], postcodes_in(words))
         return []
+
+    async def _with_postcodes(self, index_id: int, candidates: list[Candidate], postcodes: set[str]) -> list[Candidate]:
+        """Return the candidates, each with those of the postcodes that the map has only in other towns."""
+        towns = {
+            postcode: {_town(row["part"]) for row in rows}
+            for postcode in postcodes
+            if (rows := await self._fetch("postcode_areas", index_id, postcode))
+        }
+        return [
+            replace(one, foreign_postcodes=frozenset(code for code in towns if _town(one.area) not in towns[code]))
+            for one in candidates
+        ]
 
     async def at(self, point: Point) -> Candidate | None:
         """Return the nearest house, place or street within NEAR_M, or None."""
@@ -176,12 +219,36 @@ def _opened(file: Path) -> tuple[zipfile.ZipFile, str]:
     """Return the archive, and a digest of the checksums of its files."""
     archive = zipfile.ZipFile(file)
     members = [(member.filename, member.file_size, member.CRC) for member in archive.infolist()]
-    return archive, hashlib.sha256(repr(members).encode()).hexdigest()
+    return archive, hashlib.sha256(repr((TERMS_VERSION, members)).encode()).hexdigest()
 
 
-def _is_optional(word: str) -> bool:
-    """Return whether a word may be a filler, or a part of a house number or postcode, which no name needs to have."""
-    return len(word) == 1 or word in FILLERS or word in NUMBER_SUFFIXES or bool(digits_of(word))
+def _table_files(archive: zipfile.ZipFile) -> dict[str, IO[bytes]]:
+    """Return a CSV file for each of TABLES. The terms are computed here, so they are always those of a search."""
+    named, vocabulary = io.StringIO(), set[str]()
+    writer, terms = csv.writer(named, quoting=csv.QUOTE_ALL), cache(terms_of)
+    with io.TextIOWrapper(archive.open("address_name.csv"), "utf-8", newline="") as file:
+        for name_id, kind, names, area, context, position, *_ in csv.reader(file):
+            own = {word for name in map(terms, names.split(";")) for word in (*name, joined(name)) if word}
+            words = own.union(*map(terms, context.split(", ")))
+            vocabulary |= words
+            writer.writerow((name_id, kind, names, area, context, position, " ".join(own), " ".join(words)))
+    return {
+        "address_name": io.BytesIO(named.getvalue().encode()),
+        "address_point": archive.open("address_point.csv"),
+        "address_word": io.BytesIO("\n".join(sorted(vocabulary)).encode()),
+    }
+
+
+def _needed(words: list[str]) -> list[str]:
+    """Return the words without fillers and parts of a house number or postcode, which no name needs to have."""
+    return [
+        one for one in dict.fromkeys(words) if len(one) > 1 and one.isalpha() and one not in FILLERS | NUMBER_SUFFIXES
+    ]
+
+
+def _town(area: str) -> str:
+    """Return the town at the end of an area, without its postcode."""
+    return joined([*filter(str.isalpha, terms_of(area.rpartition(", ")[2]))])
 
 
 def _any(terms: Iterable[str]) -> str:

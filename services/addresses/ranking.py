@@ -1,4 +1,8 @@
-"""Compare a text with the candidates of an index or geocoder: order them, and decide whether one is a clear match."""
+"""Compare a text with the candidates of an index or geocoder: order them, and decide whether one is a clear match.
+
+A candidate explains each written term, as its name, number, postcode, town or country, or the term contradicts it. A
+match is clear only without a contradiction, and if no other place fits about as well.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +18,16 @@ from gig.v1 import types_pb2 as types_pb
 from services.addresses.words import (
     FILLERS,
     STREET_TYPES,
+    compounds,
     digits_of,
-    house_number_in,
     joined,
     one_error_apart,
+    postcodes_in,
+    stem_of,
     synonyms,
-    words_of,
+    terms_of,
 )
+from services.addresses.written import country_named, house_number_in, houses_of, split_country
 
 HOUSE, STREET, PLACE, LOCALITY = (
     pb.ADDRESS_KIND_HOUSE,
@@ -28,20 +35,20 @@ HOUSE, STREET, PLACE, LOCALITY = (
     pb.ADDRESS_KIND_PLACE,
     pb.ADDRESS_KIND_LOCALITY,
 )
-# Costs of differences between a text and a candidate. A missing house costs less than a typing error or another area,
-# so that the right street without that house prevents a clear match with a house elsewhere.
-FILLER, IN_AREA, OMITTED_TYPE, UNFINISHED, UNKNOWN_NUMBER, OMITTED_WORD = 0.05, 0.1, 0.2, 0.25, 0.3, 0.35
-IN_CONTEXT, TYPING_ERROR, UNKNOWN_WORD = 0.5, 0.5, 2.0
-# The cost of a house number beside a place or locality, so that a street of that name comes first.
-STRAY_NUMBER = 1.0
-# Costs that only order the results: outside the service area, and for each factor e of the kilometres from the focus.
-OUTSIDE, DISTANCE = 0.6, 0.08
+# Costs of differences between a text and a candidate.
+FILLER, IN_RANGE, IN_AREA, OMITTED_TYPE, UNFINISHED, UNKNOWN_POSTCODE = 0.05, 0.05, 0.1, 0.2, 0.25, 0.3
+OMITTED_WORD, IN_CONTEXT, TYPING_ERROR, OTHER_NUMBER, UNKNOWN_WORD = 0.35, 0.5, 0.5, 1.0, 2.0
+# A candidate fits about as well as the best one if its cost is higher by less than this.
+MARGIN = 0.175
+# Costs that only order the results: outside the service area, for each factor e of the kilometres from the focus, and
+# for a street that lacks the house.
+OUTSIDE, DISTANCE, NO_HOUSE = 0.6, 0.08, 0.3
 # The fewest letters of a word in which a search forgives a typing error, and in which a clear match does.
 TYPO_LETTERS, CLEAR_TYPO_LETTERS = 3, 5
-# The fewest characters of a postcode.
-POSTCODE_LETTERS = 4
 # Equally good matches that are closer than this count as one, such as a shop and its building.
 SAME_PLACE_M = 100.0
+# A door can be this far from the middle of its street.
+SAME_STREET_M = 1500.0
 # The limit of Place.label.
 MAX_LABEL = 200
 
@@ -52,6 +59,7 @@ class Candidate:
 
     ``names``: its name, then its other names; for a house, those of its street. ``area``: the end of its label, such as
     postcode and city. ``context``: other words that people may add, such as the nearest city and the country.
+    ``foreign_postcodes``: those in the text that the source knows only in other towns.
     """
 
     kind: pb.AddressKind
@@ -60,15 +68,20 @@ class Candidate:
     area: str
     context: str
     point: Point
+    foreign_postcodes: frozenset[str] = frozenset()
+
+    @property
+    def lacks_house(self) -> bool:
+        """Return whether it is a street with a house number that the map does not have."""
+        return self.kind == STREET and bool(self.house_number)
 
     def address(self) -> pb.Address:
         """Return the candidate as a message of the contract."""
         parts = dict.fromkeys([f"{self.names[0]} {self.house_number}".strip(), *self.area.split(", ")])
         label = "".join(filter(str.isprintable, ", ".join(filter(None, parts))))
         position = types_pb.Position(latitude=self.point[0], longitude=self.point[1])
-        lacks_house = self.kind == STREET and bool(self.house_number)
         return pb.Address(
-            place=types_pb.Place(position=position, label=label[:MAX_LABEL], approximate=lacks_house),
+            place=types_pb.Place(position=position, label=label[:MAX_LABEL], approximate=self.lacks_house),
             kind=self.kind,
             name=self.names[0],
             house_number=self.house_number,
@@ -90,89 +103,151 @@ class Source(Protocol):
 class Match:
     """How well a candidate fits a text. A street has the house number of the text, which the courier needs.
 
-    ``is_complete``: the text names it in full, and says nothing else. ``is_approximate``: the same, except for numbers
-    that the map lacks. ``is_plausible``: the text has a distinctive word of its name, and no other name or city.
+    ``fits``: the text names it in full, and nothing contradicts it. ``is_plausible``: it is worth a question.
+    ``note``: a name before the address, such as a firm. ``focus_m``: its distance from the focus, 0 without one.
     """
 
     candidate: Candidate
     cost: float
-    is_complete: bool
-    is_approximate: bool = False
+    fits: bool
     is_plausible: bool = True
+    note: str = ""
     is_served: bool = True
+    focus_m: float = 0.0
+
+    def metres_to(self, other: Match) -> float:
+        return one_great_circle_m(*self.candidate.point, *other.candidate.point)
 
 
-def ranked(text: str, candidates: Iterable[Candidate], served: Iterable[bool], focus: Point | None) -> list[Match]:
-    """Return the matches of the candidates, the best first. ``served``: whether each lies in the service area."""
-    typed, matches = words_of(text), []
+def ranked(
+    text: str, candidates: Iterable[Candidate], served: Iterable[bool], focus: Point | None, country: str = ""
+) -> list[Match]:
+    """Return the matches of the candidates, the best first.
+
+    ``text``: without its note. ``served``: whether each lies in the service area. ``country``: the market's ISO code.
+    """
+    matches = []
     for candidate, is_served in zip(candidates, served, strict=True):
-        best = min((_match(text, typed, candidate, name) for name in candidate.names), key=lambda match: match.cost)
-        matches.append(replace(best, is_served=is_served))
+        focus_m = 0.0 if focus is None else one_great_circle_m(*focus, *candidate.point)
+        matches.append(replace(compared(text, candidate, country), is_served=is_served, focus_m=focus_m))
+    houses = [match.candidate for match in matches if match.fits and match.candidate.kind == HOUSE]
+    matches = [match for match in matches if not any(_is_street_of(match.candidate, house) for house in houses)]
 
     def order(match: Match) -> tuple[float, bool]:
-        kilometres = 0.0 if focus is None else one_great_circle_m(*focus, *match.candidate.point) / 1000
-        cost = match.cost + DISTANCE * math.log1p(kilometres) + (0.0 if match.is_served else OUTSIDE)
-        return cost, match.candidate.kind != LOCALITY
+        cost = match.cost + DISTANCE * math.log1p(match.focus_m / 1000) + (0.0 if match.is_served else OUTSIDE)
+        return cost + NO_HOUSE * match.candidate.lacks_house, match.candidate.kind != LOCALITY
 
     return sorted(matches, key=order)
 
 
-def clear_match(matches: Sequence[Match], *, or_approximate: bool = False) -> Candidate | None:
-    """Return the one candidate that fits best, if the text names it in full. The service area decides a tie."""
+def _is_street_of(street: Candidate, house: Candidate) -> bool:
+    return street.lacks_house and (street.names, street.context) == (house.names, house.context)
+
+
+def clear_match(matches: Sequence[Match]) -> Match | None:
+    """Return the best match, if it fits and no other place fits about as well. The service area decides a tie."""
     least = min((match.cost for match in matches), default=0.0)
-    best = [match for match in matches if match.cost == least]
-    best = [match for match in best if match.is_served] or best
-    is_clear = all(
-        (match.is_complete or (or_approximate and match.is_approximate))
-        and one_great_circle_m(*best[0].candidate.point, *match.candidate.point) <= SAME_PLACE_M
-        for match in best
-    )
-    return best[0].candidate if best and is_clear else None
+    close = [match for match in matches if match.cost < least + MARGIN]
+    close = [match for match in close if match.is_served] or close
+    best = min(close, key=lambda match: (match.candidate.lacks_house, match.cost), default=None)
+    return best if best and best.fits and not any(_is_rival(other, best) for other in close) else None
 
 
-def _match(text: str, typed: list[str], candidate: Candidate, name: str) -> Match:
-    """Compare the typed words, in any order, with one name of a candidate, and then with its area and context."""
-    number = house_number_in(text, name)
-    named = replace(
-        candidate, names=(name,), house_number=number if candidate.kind == STREET else candidate.house_number
+def _is_rival(other: Match, best: Match) -> bool:
+    """Return whether a match that fits about as well as the best one is another place that the text may mean.
+
+    Maps lack many houses. So a street without the house competes with a house elsewhere, if it is nearer to the focus.
+    """
+    if other.candidate.lacks_house and not best.candidate.lacks_house:
+        return other.candidate.area != best.candidate.area and other.focus_m < best.focus_m
+    return best.metres_to(other) > SAME_PLACE_M
+
+
+def compared(text: str, candidate: Candidate, country: str = "") -> Match:
+    """Return the match of a text with the name of a candidate that fits best."""
+    matches = (_match(text, replace(candidate, names=(name,)), country) for name in candidate.names)
+    return min(matches, key=lambda match: match.cost)
+
+
+def _match(text: str, candidate: Candidate, country: str) -> Match:
+    """Explain the terms of a text, in any order: by a candidate's name, then its number, then its surroundings."""
+    typed, name = terms_of(text), terms_of(candidate.names[0])
+    if joined(typed) == joined(name) and joined(typed).isalpha() and candidate.kind != HOUSE:
+        return Match(candidate, 0.0, fits=True)
+    typed = _compounded(typed, name)
+    name = _compounded(name, typed)
+    left, omitted, differences = _pair(typed, name, typed[-1:])
+    has_houses = candidate.kind in (STREET, HOUSE)
+    number = house_number_in(text, left, candidate.house_number) if has_houses else ""
+    for term in terms_of(number):
+        left.remove(term)
+    differences += [_omission(term, is_house=candidate.kind == HOUSE) for term in omitted]
+    if candidate.kind == STREET:
+        candidate = replace(candidate, house_number=number)
+    elif houses_of(number)[0] not in houses_of(candidate.house_number):
+        differences.append((OTHER_NUMBER if number else OMITTED_WORD, False))
+    elif terms_of(number) != terms_of(candidate.house_number):
+        candidate = replace(candidate, house_number=number)
+        differences.append((IN_RANGE, True))
+    names_door = bool(number) and all(is_minor for _, is_minor in differences)
+    left, around = _explain_surroundings(left, candidate, country, typed[-1:])
+    differences += around
+    # An unknown first part is the name of a firm or person if the town follows. Otherwise it may be another town.
+    first, names_town = text.partition(",")[0], (IN_AREA, True) in around
+    note = first if names_door and names_town and left == terms_of(first) and not digits_of(first) else ""
+    unknown = [term for term in left if term not in FILLERS and not note]
+    differences += [(OTHER_NUMBER if digits_of(term) else UNKNOWN_WORD, False) for term in unknown]
+    cost = round(
+        sum(cost for cost, _ in differences) + FILLER * (len(left) - len(unknown)) + IN_CONTEXT * bool(note), 3
     )
-    own = words_of(name) + words_of(candidate.house_number)
-    if joined(typed) == joined(own) and not any(map(digits_of, typed)):
-        return Match(named, 0.0, True)
-    left, omitted, differences = _pair(typed, own, typed[-1:])
-    area = words_of(candidate.area)
-    left, _, in_area = _pair(left, area, typed[-1:])
-    context = [word for part in candidate.context.split(", ") for word in words_of(part)]
-    left, _, in_context = _pair(left, context + area, typed[-1:])
-    differences += [(IN_AREA + cost, is_minor) for cost, is_minor in in_area]
-    differences += [(IN_CONTEXT + cost, is_minor) for cost, is_minor in in_context]
-    for word in omitted:
-        if word in FILLERS:
-            differences.append((FILLER, True))
-        else:
-            is_type = word in STREET_TYPES and len(word) > 1
-            differences.append((OMITTED_TYPE, candidate.kind == HOUSE) if is_type else (OMITTED_WORD, False))
-    has_houses, lacking, unknown = candidate.kind in (STREET, HOUSE), [], set()
-    for word in left:
-        # Many maps lack postcodes. Next to a street, the number may be a house that the map lacks.
-        may_be_postcode = digits_of(word) and len(word) >= POSTCODE_LETTERS and not digits_of(candidate.area)
-        if may_be_postcode and candidate.kind != STREET:
-            differences.append((UNKNOWN_NUMBER, True))
-        elif word in FILLERS:
-            differences.append((FILLER, True))
-        elif may_be_postcode or word in words_of(number):
-            lacking.append(UNKNOWN_NUMBER if has_houses else STRAY_NUMBER)
-        else:
-            differences.append((UNKNOWN_NUMBER if digits_of(word) else UNKNOWN_WORD, False))
-            unknown.add(word)
-    cost = round(sum(cost for cost, _ in differences) + sum(lacking), 3)
     # A typing error can also add, drop or replace a space.
-    if cost > TYPING_ERROR + FILLER and not number and one_error_apart(joined(typed), joined(own)):
-        return Match(named, TYPING_ERROR + FILLER, False)
+    same_digits = digits_of(text) == digits_of(candidate.names[0])
+    if cost > TYPING_ERROR + FILLER and same_digits and one_error_apart(joined(typed), joined(name)):
+        return Match(candidate, TYPING_ERROR + FILLER, fits=False)
     fits = all(is_minor for _, is_minor in differences)
-    shared = set(words_of(name)) - set(omitted) - FILLERS - STREET_TYPES
-    is_plausible = fits or bool(shared and (not unknown or (has_houses and unknown <= STREET_TYPES)))
-    return Match(named, cost, fits and not lacking, fits and has_houses and bool(lacking), is_plausible)
+    shared = set(name) - set(omitted) - FILLERS - STREET_TYPES
+    is_similar = bool(shared) and (not unknown or (has_houses and STREET_TYPES.issuperset(unknown)))
+    return Match(candidate, cost, fits, fits or is_similar or (names_door and (names_town or len(unknown) > 1)), note)
+
+
+def _compounded(terms: list[str], others: list[str]) -> list[str]:
+    """Return the terms with those joined that the other side writes as one word."""
+    for word, parts in compounds(terms).items():
+        if word in others and word not in terms:
+            return [*terms[: parts.start], word, *terms[parts.stop :]]
+    return terms
+
+
+def _omission(term: str, *, is_house: bool) -> tuple[float, bool]:
+    """Return the cost of leaving out a term of a name, and whether a clear match allows it."""
+    if term in FILLERS:
+        return FILLER, True
+    return (OMITTED_TYPE, is_house) if term in STREET_TYPES and len(term) > 1 else (OMITTED_WORD, False)
+
+
+def _explain_surroundings(
+    terms: list[str], candidate: Candidate, country: str, last: list[str]
+) -> tuple[list[str], list[tuple[float, bool]]]:
+    """Explain terms as a candidate's country, postcode and town. Return the others, and differences as in ``_pair``."""
+    if not terms:
+        return [], []
+    area, parts = terms_of(candidate.area), [terms_of(part) for part in candidate.context.split(", ")]
+    context = [term for part in (*parts, area) for term in part]
+    before, named = split_country(terms)
+    if named and named in (country, *map(country_named, parts)):
+        terms = before
+    # A street can have several postcodes. Many maps have none.
+    known = (candidate.kind == HOUSE and postcodes_in(area)) or postcodes_in(context)
+    postcodes, differences = postcodes_in(terms), []
+    for postcode in postcodes:
+        is_other = known or postcode in candidate.foreign_postcodes
+        unconfirmed = (OTHER_NUMBER, False) if is_other else (UNKNOWN_POSTCODE, True)
+        differences.append((IN_AREA, True) if postcode in known else unconfirmed)
+    terms = [term for term in terms if term not in postcodes]
+    for words, base in ((area, IN_AREA), (context, IN_CONTEXT)):
+        terms, _, paired = _pair(terms, words, last)
+        differences += [(base + cost, is_minor) for cost, is_minor in paired]
+    return terms, differences
 
 
 def _pair(typed: list[str], words: list[str], last: list[str]) -> tuple[list[str], list[str], list[tuple[float, bool]]]:
@@ -204,7 +279,10 @@ def difference(typed: str, word: str, may_be_unfinished: bool) -> tuple[float, b
     if may_be_unfinished and word.startswith(typed):
         return UNFINISHED, is_long and len(typed) + 1 == len(word)
     if len(word) >= TYPO_LETTERS and one_error_apart(typed, word):
-        return TYPING_ERROR, is_long
+        # In a short stem or a first letter, one letter makes another name: Bergstraße and Burgstraße.
+        stem = stem_of(word)
+        is_same_name = typed.startswith(stem) or (len(stem) >= CLEAR_TYPO_LETTERS and typed[0] == word[0])
+        return TYPING_ERROR, is_long and is_same_name
     starts = (word[: len(typed) + more] for more in (-1, 0, 1))
     if may_be_unfinished and len(typed) >= CLEAR_TYPO_LETTERS and any(one_error_apart(typed, one) for one in starts):
         return TYPING_ERROR + UNFINISHED, False

@@ -6,8 +6,11 @@ import re
 import unicodedata
 from functools import cache
 
+from anyascii import anyascii
+from rapidfuzz.distance import OSA
+
 # The most words of a text that count, and the most letters of a word.
-MAX_WORDS, MAX_LETTERS = 16, 60
+MAX_WORDS, MAX_LETTERS = 24, 60
 
 # Each abbreviation, and the words that it stands for.
 _STREET_TYPES = {
@@ -29,12 +32,25 @@ _STREET_TYPES = {
     "sq": "square",
     "pg": "passeig",
     "hwy": "highway",
+    "ch": "chemin",
+    "chem": "chemin",
+    "imp": "impasse",
+    "rte": "route",
+    "all": "allee",
+    "ct": "court",
+    "cres": "crescent",
+    "ptge": "passatge",
 }
 _OTHER_WORDS = {
     "st": "saint sant sankt",
     "ste": "sainte",
     "sta": "santa",
     "dr": "doctor docteur doktor",
+    "prof": "professor professeur",
+    "gen": "general",
+    "gal": "general",
+    "bgm": "burgermeister",
+    "fbg": "faubourg",
     "mt": "mount mont",
     "urb": "urbanitzacio urbanizacion",
     "hbf": "hauptbahnhof",
@@ -45,7 +61,7 @@ _OTHER_WORDS = {
 }
 STREET_TYPES = frozenset(" ".join([*_STREET_TYPES, *_STREET_TYPES.values()]).split())
 # Words that people leave out or add at will.
-_FILLERS = "d de del dels della der des di do du el els i l la las le les los no nr of the y"
+_FILLERS = "d de del dels della der des di do du el els i in l la las le les los no nr num of the y"
 FILLERS = frozenset(_FILLERS.split())
 
 # Letters that Unicode does not split into a letter and an accent. The dot of the Catalan l·l divides no word.
@@ -54,12 +70,24 @@ _REWRITES = (
     (re.compile(r"'s\b"), "s"),
     (re.compile(r"(?<=\d)(st|nd|rd|th)\b"), ""),  # 42nd
     (re.compile(r"\b(\d+)([a-z]|bis|ter)\b"), r"\1 \2"),  # 12a
-    (re.compile(r"(?<=\w\w\w)str\b"), "strasse"),  # Hauptstr.
 )
-# 12, 12a, 12 bis, 12-14 or 2n, but not 42nd. A longer number counts only at the start, and is otherwise a postcode.
-_NUMBER = re.compile(
-    r"(?:^\d{4,5}|\b\d{1,3})(?:[-/]\d{1,3})*(?: ?(?:bis|ter)|(?!st|nd|rd|th)[a-z]{1,2}| [a-z](?=,|$))?\b", re.IGNORECASE
+# These apply to an address in lower-case ASCII.
+_ADDRESS_REWRITES = (
+    (re.compile(r"(?<=\w\w\w)str(?![a-z])"), "strasse"),  # Hauptstr.
+    (re.compile(r"(?<=\w\w\w)pl\b"), "platz"),
+    (re.compile(r"(?<=[a-z]{4})(?=\d)|(?<=\bno)(?=\d)"), " "),  # Lindenweg5, nº5
+    (re.compile(r"(a|o|(?<![aeq])u)e(?=[a-z])"), r"\1"),  # König, Koenig and Konig
+    (re.compile(r"\b([a-z]{1,2}\d[a-z\d]?) (\d[a-z]{2})\b"), r"\1\2"),  # CB1 2AB
+    (re.compile(r"\bad (?=\d00\b)"), "ad"),  # AD 500
 )
+# The country before a postcode, as in D-01067, and the sign before a house number.
+_PREFIX = re.compile(r"\b[A-Z]{1,2}-(?=\d{4})|\b[nN]°")
+# The type of street at the end of a compound.
+_ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)$")
+# 01067, AD500, 1012AB or CB12AB.
+_POSTCODE = re.compile(r"\d{4,}(?:[a-z]{2})?|[a-z]{1,2}(?:\d{3,}|\d\w?\d[a-z]{2})")
+# The most words that people write for one compound.
+COMPOUND_WORDS = 4
 
 
 def words_of(text: str) -> list[str]:
@@ -72,6 +100,38 @@ def words_of(text: str) -> list[str]:
     return [word[:MAX_LETTERS] for word in re.findall(r"[^\W_]+", plain)[:MAX_WORDS]]
 
 
+def terms_of(text: str) -> list[str]:
+    """Return the words of an address in the form in which the index and all comparisons have them: in ASCII.
+
+    If you change this form, raise ``index.TERMS_VERSION``.
+    """
+    plain = anyascii(" ".join(words_of(_PREFIX.sub(" ", text)))).lower().replace("'", "")
+    for pattern, replacement in _ADDRESS_REWRITES:
+        plain = pattern.sub(replacement, plain)
+    return words_of(plain)
+
+
+def compounds(terms: list[str]) -> dict[str, slice]:
+    """Return the words that neighbouring terms make, such as "goethestrasse" for Goethe Str., each with its terms."""
+    return {
+        joined([*terms[start:last], ending]): slice(start, last + 1)
+        for start in range(len(terms))
+        for last in range(start + 1, min(start + COMPOUND_WORDS, len(terms)))
+        if joined(terms[start : last + 1]).isalpha()
+        for ending in (terms[last], *sorted(synonyms(terms[last])))
+    }
+
+
+def stem_of(term: str) -> str:
+    """Return a term without the type of street at its end."""
+    return _ENDING.sub("", term)
+
+
+def postcodes_in(terms: list[str]) -> set[str]:
+    """Return the terms that can be a postcode."""
+    return {term for term in terms if _POSTCODE.fullmatch(term)}
+
+
 def joined(words: list[str]) -> str:
     """Return words as one word, which is the same wherever people put the spaces."""
     return "".join(words)[:MAX_LETTERS]
@@ -79,12 +139,6 @@ def joined(words: list[str]) -> str:
 
 def digits_of(word: str) -> str:
     return "".join(filter(str.isdigit, word))
-
-
-def house_number_in(text: str, name: str) -> str:
-    """Return the house number of a text as it is typed, with floor and door. Numbers of the ``name`` do not count."""
-    numbers = _NUMBER.findall(text)
-    return " ".join(number for number in numbers if not set(words_of(number)) <= set(words_of(name)))
 
 
 def synonyms(word: str) -> frozenset[str]:
@@ -107,11 +161,4 @@ def _synonyms() -> dict[str, frozenset[str]]:
 
 def one_error_apart(one: str, other: str) -> bool:
     """Return whether two different words differ by a missing, added or wrong letter, or by two swapped letters."""
-    if len(one) < len(other):
-        one, other = other, one
-    if len(one) - len(other) > 1:
-        return False
-    at = next((index for index, letter in enumerate(other) if letter != one[index]), len(other))
-    if len(one) > len(other):
-        return one[at + 1 :] == other[at:]
-    return one[at + 1 :] == other[at + 1 :] or (one[at : at + 2][::-1] + one[at + 2 :] == other[at:])
+    return OSA.distance(one, other, score_cutoff=1) <= 1

@@ -62,6 +62,9 @@ def write_villages(path: Path, shop: str = "Cafè Núria") -> Path:
     for row, name in enumerate(streets, 2):
         way(node(beside(ALDOSA, row, 0)), node(beside(ALDOSA, row, 8)), highway="residential", name=name)
         node(beside(ALDOSA, row + 0.2, 1), addr__street=name, addr__housenumber="12")
+    houses = {"Goethestraße": "5", "Königsbrücker Straße": "4", "Bergweg": "10-14", "Rue du 8 Mai 1945": "8"}
+    for row, (name, number) in enumerate(houses.items(), 7):
+        node(beside(ALDOSA, row, 1), addr__street=name, addr__housenumber=number)
     way(*(node(beside(ALDOSA, 3.3, east)) for east in (5, 7)), waterway="river", name="Valira")
     node(beside(BIXES, 20, 0), place="hamlet", name="Mill")
     node(beside(BIXES, 6, 4), place="hamlet", name="Pui")

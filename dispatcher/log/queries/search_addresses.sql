@@ -18,7 +18,14 @@ UNION ALL
 SELECT kind, names, house_number, house.area, context, house.position
 FROM found, LATERAL (
     SELECT * FROM address_point
-    WHERE (index_id, name_id) = ($1, found.name_id) AND first_word = ANY($5) AND house_number <> ''
+    WHERE (index_id, name_id) = ($1, found.name_id) AND house_number <> '' AND (
+        first_word = ANY($5)
+        -- A range such as 10-14.
+        OR house_number ~ '[-–]' AND EXISTS (
+            SELECT FROM unnest($5) AS typed, regexp_match(house_number, '^([0-9]{1,5}) ?[-–] ?([0-9]{1,5})$') AS ends
+            WHERE substring(typed FROM '^[0-9]{1,5}$')::int BETWEEN ends[1]::int AND ends[2]::int
+        )
+    )
     ORDER BY length(house_number), house_number
     LIMIT 12
 ) AS house

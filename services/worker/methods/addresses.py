@@ -14,16 +14,23 @@ from typing import Any
 
 import numpy as np
 import shapely
+from babel.core import get_global
 
-from dispatcher.core.errors import DispatchError, MarketUnavailable, UnclearAddress, WrongState
+from dispatcher.core.errors import DispatchError, MarketUnavailable, NotAllowed, UnclearAddress, WrongState
 from dispatcher.core.messages import contained_at
+from dispatcher.log import lookups
 from dispatcher.market import queries
+from dispatcher.market.job_model.stops import point_of
 from geo.units import Point
 from geo.zones.zone_set import Rule, ZoneSet
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
-from services.addresses.ranking import STREET, Match, Source, clear_match, ranked
+from services.addresses.ranking import MAX_LABEL, Match, Source, clear_match, ranked
+from services.addresses.recipients import Recipients
+from services.addresses.written import split_note
 from services.calls.call import Call
+from services.calls.caller import CLIENT, OPERATOR
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 
@@ -31,6 +38,10 @@ from services.worker.host.served_market import ServedMarket
 TIME_LIMIT_S = 3.0
 # Results of a search that names no limit, and candidates in an error.
 RESULTS = 5
+# The newest jobs of a client in which its recipients are found, and the most recipients before the map's results.
+REMEMBERED_JOBS, RECIPIENTS = 1000, 3
+# The limit of StopDetails.instructions.
+MAX_INSTRUCTIONS = 1000
 NO_SOURCE = (
     "this market cannot look up addresses: send positions, or ask the operator to prepare a map with gig travel roads "
     "and serve it with --roads, or to set --geocoder"
@@ -43,14 +54,37 @@ class Addresses:
     def __init__(self, served: ServedMarket, source: Source | None) -> None:
         self._served, self._source = served, source
 
-    async def search(self, request: pb.SearchAddressesRequest) -> pb.SearchAddressesResponse:
-        """Return the best matches of a text. Raises WrongState without a source, and MarketUnavailable."""
-        near = (request.near.latitude, request.near.longitude) if request.HasField("near") else None
-        async with self._in_time() as source:
-            matches = await self._matches(source, request.text, near, is_finished=False)
-        return pb.SearchAddressesResponse(
-            addresses=[match.candidate.address() for match in matches[: request.limit or RESULTS]]
-        )
+    async def search(self, call: Call[pb.SearchAddressesRequest]) -> pb.SearchAddressesResponse:
+        """Return the client's recipients that match a text, then the best matches of the source.
+
+        Raises NotAllowed, WrongState if there is neither a recipient nor a source, and MarketUnavailable.
+        """
+        request, caller = call.request, call.caller
+        own_id = caller.person_id if CLIENT in caller.roles else ""
+        client_id = request.client_id or own_id
+        if client_id != own_id:
+            if OPERATOR not in caller.roles:
+                raise NotAllowed("NOT_YOURS", "these are the recipients of another person", method=call.method)
+            call.caller = replace(caller, role=OPERATOR)  # so that the log records the access
+        call.report(client_id)
+        recipients, (text, note) = await self.recipients(client_id), split_note(request.text)
+        found, limit = recipients.search(request.text)[:RECIPIENTS], request.limit or RESULTS
+        if self._source is not None or not found:
+            near = point_of(request.near) if request.HasField("near") else None
+            async with self._in_time() as source:
+                matches = await self._matches(source, text, near, is_finished=False)
+            for match in matches[:limit]:
+                found.append(recipients.pinned(match).candidate.address())
+                add_notes(found[-1].details, match.note, note)
+        return pb.SearchAddressesResponse(addresses=found[:limit])
+
+    async def recipients(self, client_id: str) -> Recipients:
+        """Return what the jobs of a client say about its recipients; nothing for an empty id."""
+        if not client_id:
+            return Recipients(())
+        pool = await self._served.current_tables()
+        jobs = await lookups.newest_jobs(pool, self._served.market_id, client_id, REMEMBERED_JOBS)
+        return await asyncio.to_thread(Recipients, jobs)
 
     async def at(self, position: types_pb.Position) -> pb.ReverseGeocodeResponse:
         """Return the address at a position. Raises the errors of ``search``."""
@@ -71,42 +105,73 @@ class Addresses:
                 place.label = place.label or place.address
                 place.ClearField("address")
         try:
-            await self._locate_places([(f"{path}.address", place) for path, place in places if place.address])
+            await self._locate_places(call.request, [(path, place) for path, place in places if place.address])
         except DispatchError:
             # An earlier attempt may have succeeded meanwhile.
             if not await self._is_repeated(call):
                 raise
 
-    async def _locate_places(self, places: list[tuple[str, types_pb.Place]]) -> None:
-        """Replace the address of each place, which comes with its field. Raises the errors of ``locate``."""
+    async def _locate_places(self, request: Any, places: list[tuple[str, types_pb.Place]]) -> None:
+        """Replace the address of each place of a request, which comes with its path. Raises as ``locate`` does."""
         if not places:
             return
-        async with self._in_time(places[0][0]) as source:
-            for field, place in places:
-                matches = await self._matches(source, place.address, None, is_finished=True)
-                if (candidate := clear_match(matches)) is None:
-                    raise UnclearAddress(field, [match.candidate.address().place for match in matches[:RESULTS]])
-                found = candidate.address().place
-                place.CopyFrom(types_pb.Place(position=found.position, label=place.label or found.label))
+        recipients = await self.recipients(getattr(request, "client_id", ""))
+        spec = getattr(request, "spec", job_pb.JobSpec())
+        ordered = {"spec.pickup": spec.content.pickup, "spec.dropoff": spec.content.dropoff}
+        ordered |= {f"spec.stops[{index}].place": stop.details for index, stop in enumerate(spec.stops)}
+        async with self._in_time(f"{places[0][0]}.address") as source:
+            for path, place in places:
+                details = ordered.get(path, job_pb.StopDetails())
+                match, choices = await self._find(source, place.address, details, spec.pickup, recipients)
+                if match is None or match.candidate.lacks_house:
+                    raise UnclearAddress(
+                        f"{path}.address", [one.candidate.address().place for one in choices[:RESULTS]]
+                    )
+                found = match.candidate.address().place
+                # Outside an order, new details would replace those of the stop. So the label keeps the note.
+                parts = place.label or found.label, "" if path in ordered else details.instructions
+                place.CopyFrom(
+                    types_pb.Place(position=found.position, label=", ".join(filter(None, parts))[:MAX_LABEL])
+                )
 
-    async def locate_imported(self, field: str, place: types_pb.Place) -> pb.AddressMatch:
-        """Replace the address of a place in a spreadsheet. Raises the errors of ``locate``, with plausible candidates.
+    async def locate_imported(self, field: str, spec: job_pb.JobSpec, recipients: Recipients) -> pb.AddressMatch:
+        """Replace the address of a row's "pickup" or "dropoff". Raises as ``locate`` does, with plausible candidates.
 
         A clear street is enough, because the result of an import shows which places are approximate.
         """
+        place = getattr(spec, field)
         text = place.address
         async with self._in_time(field) as source:
-            matches = await self._matches(source, text, None, is_finished=True)
-        if (candidate := clear_match(matches, or_approximate=True)) is None:
-            plausible = [match.candidate.address().place for match in matches if match.is_plausible]
-            raise UnclearAddress(field, plausible[:RESULTS])
-        approximate = clear_match(matches) is None
+            match, choices = await self._find(source, text, getattr(spec.content, field), spec.pickup, recipients)
+        if match is None:
+            raise UnclearAddress(
+                field, [one.candidate.address().place for one in choices if one.is_plausible][:RESULTS]
+            )
+        candidate = match.candidate
         place.CopyFrom(candidate.address().place)
-        if approximate:
-            place.label, place.approximate = text, True
-        if candidate.kind == STREET:
-            candidate = replace(candidate, house_number="")
-        return pb.AddressMatch(field=field, text=text, found=candidate.address().place.label, approximate=approximate)
+        if place.approximate:
+            place.label, candidate = text, replace(candidate, house_number="")
+        found = candidate.address().place.label
+        return pb.AddressMatch(field=field, text=text, found=found, approximate=place.approximate)
+
+    async def _find(
+        self, source: Source, written: str, details: job_pb.StopDetails, pickup: types_pb.Place, recipients: Recipients
+    ) -> tuple[Match | None, list[Match]]:
+        """Return the clear match of an address, if any, and the choices, of which the client's own come first.
+
+        Add the address's note to the ``details`` of its stop.
+        """
+        text, note = split_note(written)
+        near = point_of(pickup.position) if pickup.HasField("position") else None
+        matches = await self._matches(source, text, near, is_finished=True)
+        clear = clear_match(matches)
+        match = clear and recipients.pinned(clear)
+        if match is None or match.candidate.lacks_house:
+            match = recipients.recall(written, details.contact_name, [clear] if clear else matches) or match
+            matches.sort(key=lambda one: not (one.fits and recipients.stops_at(one.candidate)))
+            matches[:RESULTS] = map(recipients.pinned, matches[:RESULTS])
+        add_notes(details, match.note if match else "", note)
+        return match, matches
 
     async def _is_repeated(self, call: Call[Any]) -> bool:
         return await self._served.read(lambda market: market.subject(identity_of(call)) is not None)
@@ -116,7 +181,8 @@ class Addresses:
         focus = near or _centre(zones)
         candidates = await source.search(text, focus, is_finished=is_finished)
         served = zones.in_service_area(*np.array([one.point for one in candidates]).reshape(-1, 2).T)
-        return await asyncio.to_thread(ranked, text, candidates, served.tolist(), focus)
+        country = get_global("zone_territories").get(str(queries.time_zone(self._served.market)), "")
+        return await asyncio.to_thread(ranked, text, candidates, served.tolist(), focus, country)
 
     @asynccontextmanager
     async def _in_time(self, field: str = "") -> AsyncIterator[Source]:
@@ -129,6 +195,12 @@ class Addresses:
         except TimeoutError:
             text = f"addresses are still loading, or took over {TIME_LIMIT_S:g} s: try again, or send positions"
             raise MarketUnavailable("GEOCODER_UNAVAILABLE", text) from None
+
+
+def add_notes(details: job_pb.StopDetails, *notes: str) -> None:
+    """Add what is left over of an address to the instructions for the courier, unless they already say it."""
+    if new := [note for note in notes if note not in details.instructions]:
+        details.instructions = ", ".join(filter(None, [details.instructions, *new]))[:MAX_INSTRUCTIONS]
 
 
 @lru_cache(maxsize=256)

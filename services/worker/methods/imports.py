@@ -24,13 +24,15 @@ from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 from services.addresses.ranking import SAME_PLACE_M
+from services.addresses.recipients import Recipients
+from services.addresses.written import split_note
 from services.calls.call import Call
 from services.spreadsheets.columns import column_of_field
 from services.spreadsheets.orders import MAX_ROWS, Order, Setting, dropoff_of, identities, spec_of
 from services.spreadsheets.reader import OrderReader
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
-from services.worker.methods.addresses import Addresses
+from services.worker.methods.addresses import Addresses, add_notes
 from services.worker.views.page_tokens import decode_page_token, page_token
 
 # A call ends after this many rows, or after the row in which this many wall seconds have passed.
@@ -51,6 +53,7 @@ class Import:
     placing: asyncio.Lock
     call: Call[pb.ImportJobsRequest]
     new: int = 0
+    _recipients: Recipients | None = None
 
     async def response(self) -> pb.ImportJobsResponse:
         """Check or place a page of rows. Raises InvalidField for the whole file, and MarketUnavailable."""
@@ -127,6 +130,7 @@ class Import:
                 if choice.row == order.row and choice.HasField(end):
                     place, chosen = getattr(spec, end), getattr(choice, end)
                     row.matches.add(field=end, text=place.address, found=chosen.label)
+                    add_notes(getattr(spec.content, end), split_note(place.address)[1])
                     place.CopyFrom(chosen)
         if not spec.HasField("pickup"):
             profile = queries.profile(market, request.client_id)
@@ -137,7 +141,12 @@ class Import:
             raise InvalidField(field, text)
         for end, place in (("pickup", spec.pickup), ("dropoff", spec.dropoff)):
             if place.address:
-                row.matches.append(await self.addresses.locate_imported(end, place))
+                row.matches.append(await self._locate(end, spec))
+
+    async def _locate(self, end: str, spec: job_pb.JobSpec) -> pb.AddressMatch:
+        """Replace the address at one end of a job. Read the client's recipients once for all rows."""
+        self._recipients = self._recipients or await self.addresses.recipients(self.call.request.client_id)
+        return await self.addresses.locate_imported(end, spec, self._recipients)
 
     def _previewed(self, market: Market, command: Command) -> job_pb.Job:
         queries.check_open_jobs(market, command.request.client_id, self.new)
@@ -162,11 +171,12 @@ class Import:
     async def _goes_elsewhere(self, order: Order, job: job_pb.Job) -> bool:
         """Return whether an order clearly names a place at which a job does not stop."""
         try:
-            place = dropoff_of(order.cells)
+            spec = job_pb.JobSpec(pickup=job.stops[stops.FIRST].place, dropoff=dropoff_of(order.cells))
+            place = spec.dropoff
             if place.address:
                 if place.address in (stop.place.label for stop in stops.route_of(job)):
                     return False  # also if somebody has moved the job from the street to the door
-                await self.addresses.locate_imported("dropoff", place)
+                await self._locate("dropoff", spec)
         except (InvalidField, WrongState):
             return False
         point = stops.point_of(place.position)

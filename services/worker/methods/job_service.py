@@ -222,7 +222,7 @@ class JobService:
     async def search_addresses(
         self, call: Call[job_service_pb.SearchAddressesRequest]
     ) -> job_service_pb.SearchAddressesResponse:
-        return await self._addresses.search(call.request)
+        return await self._addresses.search(call)
 
     async def reverse_geocode(
         self, call: Call[job_service_pb.ReverseGeocodeRequest]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from uuid import uuid4
 
 import pytest
 
@@ -55,5 +56,6 @@ def switch(served, villages) -> Switch:
 @pytest.fixture
 async def rider(market, switch) -> AsyncIterator[AsyncRiderClient]:  # noqa: ARG001
     server = Server(f"127.0.0.1:{market.port}", retries=Retries(limit_s=60, codes=frozenset()))
-    async with AsyncRiderClient(server, "ann", WALLET.token("client", "ann")) as client:
+    name = f"ann-{uuid4().hex}"  # without the recipients of other tests
+    async with AsyncRiderClient(server, name, WALLET.token("client", name)) as client:
         yield client

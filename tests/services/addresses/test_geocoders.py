@@ -77,8 +77,11 @@ async def test_each_geocoder_searches_names_positions_and_locates_orders(rider, 
         assert "2345" not in str(asked[0])
         assert await rider.reverse_geocode(ALDOSA) == found
         assert (await rider.place(ride("5 C/ Major, Aldosa, Andorra", BIXES))).stops[0].place == found.place
-        with pytest.raises(InvalidRequest, match="no clear match"):
-            await rider.place(ride("Carrer Major 6, Aldosa", BIXES))
+        assert (await rider.place(ride("Carrer Major 5, Apt 3", BIXES))).stops[0].details.instructions == "Apt 3"
+        assert "Apt" not in str(asked[-1])
+        for contradicted in ("Carrer Major 6, Aldosa", "Carrer Major 5, AD200", "Carrer Major 5, Bixes"):
+            with pytest.raises(InvalidRequest, match="no clear match"):
+                await rider.place(ride(contradicted, BIXES))
     assert {url.path for url in asked} == {*RESPONSES[kind]}
     assert all(("api_key" in url.query) == (kind == "pelias") for url in asked)
 

@@ -22,21 +22,25 @@ ANDORRA = Path(__file__).parents[4] / "shared/data/osm/andorra.osm.pbf"
 
 async def matches(index, text: str) -> list:
     found = await index.search(text, None, is_finished=True)
-    return ranked(text, found, [True] * len(found), None)
+    return ranked(text, found, [True] * len(found), None, "AD")
 
 
 @pytest.mark.parametrize(
     ("texts", "north", "east"),
     [
         (["Carrer Major 5, Aldosa", "5 c/ major aldosa", "AD100 Major 5", "Carrer Mjaor nº 5, AD100 Aldosa"], 0.2, 1),
-        (["Carrer Major 7", "7 CARRER MAJOR", "carrer de major, 7, 99999"], 0.2, 2),
+        (["Carrer Major 7", "7 CARRER MAJOR", "carrer de major, 7, AD 100"], 0.2, 2),
         (["Carrer Major 7a", "7 A Carrer Major"], 0.2, 3),
         (["Carrer Major 10", "cafe nuria", "Núria Cafè, Carrer Major 8, Aldosa"], -0.2, 4),
         (["Av. St Julia 12", "12 avingdua sant julià"], 2.2, 1),
         (["Hauptstr. 12", "hauptstrasse 12", "Hauptstrase 12"], 3.2, 1),
         (["12 W 42nd St", "12 west 42 street"], 4.2, 1),
         (["14 Mill Road"], 5.2, 2),
-        (["улица ленина 12", "Улица Ленена 12"], 6.2, 1),
+        (["улица ленина 12", "Улица Ленена 12", "Ulitsa Lenina 12"], 6.2, 1),
+        (["Goethe Str. 5", "Göthestr.5", "Goethe-Strasse Nr. 5, D-99999 Aldosa", "Goethestr5, AD100"], 7, 1),
+        (["Koenigsbruecker Strasse 4", "Konigsbruckerstr. 4, Aldosa, Andorre", "Königsbrücker Str 4 Andorra"], 8, 1),
+        (["Bergweg 12", "Berg Weg 14", "Bergweg 10 - 14", "Bergweg 10-12"], 9, 1),
+        (["8 rue du 8 Mai 1945", "R. du 8 mai 1945 n° 8"], 10, 1),
         (["Hospital Vell"], -4, 4),
     ],
 )
@@ -44,24 +48,62 @@ async def test_each_way_to_write_an_address_has_the_same_clear_match(villages, t
     for text in texts:
         found = clear_match(await matches(villages, text))
         assert found is not None, text
-        assert found.point == pytest.approx(beside(ALDOSA, north, east)), text
+        assert not found.candidate.lacks_house, text
+        assert found.candidate.point == pytest.approx(beside(ALDOSA, north, east)), text
 
 
 @pytest.mark.parametrize(
     "text",
-    ["Carrer Major 5", "Carrer Major", "Carrer Major 9", "Carrer Major 7, Bixes", "Carrer Major 7, Paris", "Hospi"],
+    [
+        "Carrer Major 5",
+        "Carrer Major",
+        "Carrer Major 9",
+        "Carrer Major 7, Bixes",
+        "Carrer Major 7, Paris",
+        "Hospi",
+        "Carrer Major 7, 99999",
+        "Carrer Major 7, AD200",
+        "Carrer Major 5, AD200 Aldosa",
+        "Goethestraße 5, AD200",
+        "Goethestraße 5, France",
+        "Paris, Goethestraße 5",
+        "Burgweg 12",
+        "Bergweg 11",
+        "Goethestraße 5d",
+        "3 Rue du 8 Mai 1945",
+    ],
 )
 async def test_a_text_that_fits_several_places_or_none_fully_has_only_candidates(villages, text) -> None:
     found = await matches(villages, text)
     assert found
-    assert clear_match(found) is None
+    clear = clear_match(found)
+    assert clear is None or clear.candidate.lacks_house
+    on_a_clear_street = "Carrer Major 7, Bixes", "Carrer Major 7, AD200", "Bergweg 11", "Goethestraße 5d", "3 Rue"
+    assert (clear is not None) == text.startswith(on_a_clear_street)
+
+
+async def test_a_house_far_away_is_not_clear_if_a_nearer_street_has_the_same_name(villages) -> None:
+    found = await villages.search("Carrer Major 7", None, is_finished=True)
+    assert clear_match(ranked("Carrer Major 7", found, [True] * len(found), ALDOSA))
+    assert not clear_match(ranked("Carrer Major 7", found, [True] * len(found), BIXES))
+
+
+async def test_an_index_with_other_terms_is_built_again_from_its_file(pool, postgres, tmp_path, monkeypatch) -> None:
+    index = index_of(write_villages(tmp_path / "map.osm", "Muehlenbaecker"), tmp_path, pool, postgres.dsn)
+    with monkeypatch.context() as earlier:
+        earlier.setattr("services.addresses.index.TERMS_VERSION", 1)
+        earlier.setattr("services.addresses.index.terms_of", words_of)
+        await index.load()
+    assert not await matches(index, "Mühlenbäcker")
+    await index.load()
+    assert clear_match(await matches(index, "Mühlenbäcker"))
 
 
 async def test_the_service_area_decides_between_equal_matches(villages) -> None:
     found = await villages.search("Carrer Major 5", None, is_finished=True)
     in_bixes = [candidate.point[0] > 42.53 for candidate in found]
     best = ranked("Carrer Major 5", found, in_bixes, ALDOSA)
-    assert clear_match(best) == best[0].candidate
+    assert clear_match(best) == best[0]
     assert best[0].candidate.point == beside(BIXES, 0.2, 1)
 
 
@@ -101,7 +143,7 @@ async def test_a_text_with_a_house_number_finds_the_street_first_and_keeps_the_n
 @pytest.mark.parametrize("area", ["Bixes-Pui", "Pui", "Barri Antic, Bixes"])
 async def test_an_address_can_name_a_neighbouring_settlement_or_district_that_its_label_omits(villages, area) -> None:
     found = clear_match(await matches(villages, f"Carrer Major 5, {area}"))
-    assert found.address().place.label == "Carrer Major 5, AD200 Bixes"
+    assert found.candidate.address().place.label == "Carrer Major 5, AD200 Bixes"
 
 
 async def test_markets_share_an_index_until_the_last_one_gets_another_file(pool, postgres, tmp_path) -> None:

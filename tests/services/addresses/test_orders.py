@@ -13,6 +13,7 @@ from dispatcher.core.messages import contained
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.types_pb2 import Place
 from services.addresses.geocoders import Geocoder
+from services.addresses.written import split_note
 from services.calls.bus import MarketEntry
 from services.calls.caller import ALL_MARKETS, CLIENT, Caller
 from services.calls.methods import METHOD_TABLE
@@ -50,6 +51,33 @@ async def test_orders_stops_changes_corrections_and_series_take_addresses(rider,
     logged = [place for event in await market.log() for place in contained(event, Place)]
     assert logged
     assert all(place.HasField("position") and not place.address for place in logged)
+
+
+@pytest.mark.parametrize(
+    ("text", "note"),
+    [
+        ("12 Mill Road, Apt 3", "Apt 3"),
+        ("12 Mill Road Apt. 14 Aldosa", "Apt. 14"),
+        ("Flat 14, 12 Mill Road", "Flat 14"),
+        ("Mill Rd 12 (3rd floor)", "3rd floor"),
+        ("Mill Rd 12, 2. OG links, Aldosa", "2. OG, links"),
+        ("Mill Rd 12 Hinterhaus, bei Müller", "Hinterhaus, bei Müller"),
+        ("12 Mill Rd, bât. B, 2ème étage", "bât. B, 2ème étage"),
+        ("Mill Rd, 12, 2n 1a", "2n 1a"),
+        ("Smith and Sons Ltd, 12 Mill Rd, Aldosa", "Smith and Sons Ltd"),
+    ],
+)
+async def test_what_is_left_over_of_an_address_goes_to_the_courier(rider, text, note) -> None:
+    job = await rider.place(ride(ALDOSA, text))
+    assert (job.stops[-1].place.label, job.stops[-1].details.instructions) == ("Mill Rd 12, Aldosa", note)
+    assert (await rider.search_addresses(text))[0].details.instructions == note
+
+
+@pytest.mark.parametrize(
+    "text", ["Carrer de la Porta 5", "12 Stock Road", "12 Links Road", "Bei der Kirche 3", "Bloc 3"]
+)
+def test_a_name_is_not_taken_for_a_note(text) -> None:
+    assert split_note(text) == (text, "")
 
 
 async def test_an_unclear_address_is_refused_with_its_field_and_candidates_that_can_be_ordered(rider) -> None:

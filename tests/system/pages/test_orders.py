@@ -193,6 +193,21 @@ async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit)
     await expect(page.get_by_role("button", name="Cancel the order")).to_have_count(0)
 
 
+async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_address_clears_it(visit: Visit) -> None:
+    order = delivery(ALDOSA, "Mill Rd 12, Apt 3")
+    order.content.dropoff.contact_name, order.content.dropoff.phone = "Eva Roca", "123 456"
+    await visit.operator.call(PlaceJobRequest(client_id="dairy", spec=order))
+    await visit.sign_in("client", "dairy")
+    await visit.press("New order")
+    for typed, option, values in (
+        ("eva", "Eva Roca", ("Eva Roca", "123 456", "Apt 3")),
+        ("major 7a, 2. OG", "Carrer Major 7a", ("", "", "2. OG")),
+    ):
+        await visit.choose("Drop-off", typed, option)
+        for label, value in zip(("Contact", "Phone", "Notes for the courier"), values, strict=True):
+            await expect(visit.page.get_by_label(label, exact=True)).to_have_value(value)
+
+
 async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: Visit) -> None:
     page = visit.page
     await page.route("**/maplibre-gl.js", lambda route: route.abort())  # the form works without its map

@@ -164,7 +164,9 @@ async def dealings(jobs, couriers, oversight, pay, operations) -> AsyncIterator[
     patient: dict[str, Any] = {"pickup_before": {"seconds": now.seconds + 5 * 3600}}
     waiting = (await jobs.PlaceJob(place_request("audited-cy", far, **patient))).job
     ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2, **patient))).job
-    meal = (await jobs.PlaceJob(place_request("audited-cy", (49.0, 150.0), 5, kind="JOB_KIND_DELIVERY"))).job.job_id
+    for_eva = place_request("audited-cy", (49.0, 150.0), 5, kind="JOB_KIND_DELIVERY")
+    for_eva.spec.dropoff.label, for_eva.spec.content.dropoff.contact_name = "Mill Rd 1", "Eva"
+    meal = (await jobs.PlaceJob(for_eva)).job.job_id
     free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy", "audited-io")]
     for one in free:
         await one.online((41.0, 150.0))
@@ -239,6 +241,7 @@ async def request_for(
     ids = {"courier_id": "audited-bo", "person_id": "audited-bo", "worker_id": "audited-bo", "job_id": dealings["job"]}
     found = {
         "JobService/ListJobs": {"client_id": "audited-ann"},
+        "JobService/SearchAddresses": {"client_id": "audited-cy", "text": "Eva"},
         "JobService/ListSeries": {"client_id": "audited-ann"},
         "OperationsService/GetClientLimits": {"client_id": "audited-ann"},
         "OperationsService/GetClientTariff": {"client_id": "audited-ann"},

@@ -53,23 +53,23 @@ export const violationsOf = (problem) =>
 
 /**
  * A field whose `place` is a chosen address, or null. `isRough`: only its street is on the map. ``changed()``: runs for
- * each change by the viewer.
+ * each change by the viewer, with the contact and instructions of a chosen suggestion.
  */
 export class AddressField {
   place = null;
   isRough = false;
 
-  /** ``near()``: returns a position whose surroundings come first, if there is one. */
-  constructor(label, changed, near = () => undefined) {
+  /** ``near()``, ``clientId()``: return the position whose surroundings, and the client whose recipients, come first. */
+  constructor(label, changed, near = () => undefined, clientId = () => undefined) {
     this.input = el("input", { maxlength: 200, placeholder: gettext("Street and number, or a name") });
     this.element = combobox(
       label,
       this.input,
-      (text, signal) => searchAddresses(text, near(), signal),
+      (text, signal) => searchAddresses(text, near(), clientId(), signal),
       (found) => {
         if (found) this.set(found.place);
         else Object.assign(this, { place: null, isRough: false });
-        changed();
+        changed(found?.details);
       },
     );
   }
@@ -77,6 +77,16 @@ export class AddressField {
   set(place, isRough = Boolean(place?.approximate)) {
     Object.assign(this, { place, isRough });
     this.input.value = placeName(place) ?? "";
+  }
+}
+
+/** Fill ``inputs`` with the ``details`` of the same names. Replace earlier suggestions, but nothing that was typed. */
+export function suggestDetails(inputs, details = {}) {
+  for (const name of ["contactName", "phone", "instructions"]) {
+    const input = inputs[name];
+    if (!input || (input.value && input.value !== input.dataset.suggested)) continue;
+    input.value = details[name] ?? "";
+    input.dataset.suggested = input.value;
   }
 }
 
@@ -96,7 +106,7 @@ export function placeField(label, required = false, near = undefined) {
   return { control: address.element, place: () => address.place ?? undefined };
 }
 
-async function searchAddresses(text, near, signal) {
+async function searchAddresses(text, near, clientId, signal) {
   const [, latitude, longitude] = text.match(POSITION) ?? [];
   if (latitude)
     return [
@@ -107,14 +117,15 @@ async function searchAddresses(text, near, signal) {
       },
     ];
   if (text.length < 2) return [];
-  const { addresses = [] } = await ask("JobService/SearchAddresses", { text, near }, signal).catch((problem) => {
+  const request = { text, near, clientId };
+  const { addresses = [] } = await ask("JobService/SearchAddresses", request, signal).catch((problem) => {
     throw new Error(violationsOf(problem)[0][1]);
   });
   return addresses.length
-    ? addresses.map(({ place, name, houseNumber = "", area = "" }) => ({
+    ? addresses.map(({ place, name, houseNumber = "", area = "", details }) => ({
         title: `${name} ${houseNumber}`.trim(),
         detail: area,
-        value: { place },
+        value: { place, details },
       }))
     : SENTENCES.ADDRESS_NOT_FOUND;
 }

@@ -7,6 +7,7 @@ import {
   kindChoice,
   PHONE,
   sentenceOf,
+  suggestDetails,
   violationsOf,
 } from "/assets/orders/fields.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
@@ -235,11 +236,13 @@ class OrderForm {
   #addressField(label) {
     const stop = new AddressField(
       label,
-      () => {
+      (details) => {
+        suggestDetails(stop === this.dropoff ? this.inputs : { instructions: stop.notes }, details);
         if (stop === this.pickup) this.#pickupIsUsual = false;
         this.#changed();
       },
       () => this.pickup.place?.position,
+      () => this.client.profile?.personId,
     );
     stop.input.addEventListener("focus", () => this.#aim(stop));
     return stop;

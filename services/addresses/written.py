@@ -1,0 +1,94 @@
+"""Recognise the parts of a written address that need no map: notes such as the floor, house numbers and countries."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from functools import cache
+
+from babel import Locale
+
+from services.addresses.words import joined, terms_of
+
+# The languages in which a country can be named, and the most words of its name.
+LANGUAGES, COUNTRY_WORDS = ("en", "fr", "de", "es", "ca", "it", "nl", "pt"), 4
+
+_FLOOR = r"(?:floor|fl|[ée]tage|[ée]t|og|ug|obergeschoss|stock(?:werk)?|piso?|planta)"
+_UNIT = rf"""(?:{_FLOOR}|app?t?|app?arte?ment|flat|unit|suite|room|level|door|building|bldg|block?|entrance
+    |b[âa]t(?:iment)?|esc(?:alier|ala|alera)?|port[ea]|puerta|entr[ée]e|bureau|bo[iî]te|bte
+    |wohnung|whg|we|top|t[üu]r|stiege|aufgang|eingang|haus|geb[äa]ude|zimmer|raum)"""
+_ORDINAL = r"""(?:\d{1,2}(?:\.|st|nd|rd|th|er|i?[èe]me|[eèrntaºª°])
+    |ground|top|first|second|third|premier|dernier|\w+i[èe]me|(?:ers|zwei|drit|vier)ter?)"""
+_PART_ENDS = r"(?=\.?\s*(?:[,;)]|$))"
+_SIDE = r"(?:links|rechts|mitte|li|re|left|right|(?:porte\ |à\ )?(?:gauche|droite)|izq|dcha)"
+_NOTE = re.compile(
+    rf"""(?<!\w)(?:
+        {_ORDINAL}\ ?{_FLOOR} | \d{{1,2}}\ ?{_FLOOR}{_PART_ENDS}
+        | (?:{_UNIT}(?:[.:]?\ |\.|(?=\d))(?:n[or°º]\.?\ ?)? | (?<=\d\ )\# | (?<=,\ )\#)
+            (?:[a-z]?\d{{1,4}}(?:\.\d+)?[a-z]?|[a-z](?!['’]))
+        | (?:(?<=\d\ )|(?<=\d,\ ))\d{{1,2}}(?:[rntè]|\.?[ºª°])(?:[\ -]?(?:\d[aª]?|[a-h]))?  # 2n 1a, 3º B
+        | eg|dg|rdc|(?:erd|dach)geschoss|(?:hoch)?parterre|souterrain|rez.de.chauss[ée]e|baixos|basement
+        | (?:im\ )?(?:hinter|vorder|garten|seiten|rück)(?:haus|hof|flügel|eingang|gebäude)
+        | (?:{_SIDE}|og|ug|hh|rear|upstairs|downstairs|(?:back|side|front)\ (?:door|entrance)){_PART_ENDS}
+        | (?:(?:door\ |digi)?code|interphone|buzzer):?\ \w+
+        | (?:c/o|attn|z\.\ ?hd|bitte|please|klingeln?|sonner|(?<=\W)(?:bei|chez))\b[^,;()\d]+{_PART_ENDS}
+    )(?!\w)\.?""",
+    re.IGNORECASE | re.VERBOSE,
+)
+# A note begins a part of the text, or follows both street and number. Elsewhere its words belong to a name.
+_BEFORE_NOTE = re.compile(r"(?:^|[,;(]|\d ?(?:[a-z]|bis|ter)?| -|^\d.*\w \w+)\W*$", re.IGNORECASE)
+# 12, 12a, 12 bis or 12-14, but not 42nd. The second group is a letter that may also belong to the street, as in 12 W.
+_NUMBER = re.compile(r"(?<![\da-z])(\d{1,3}(?: ?[-–/] ?\d{1,3})*(?: ?(?:bis|ter)|[a-z])?)([ -][a-z])?\b", re.IGNORECASE)
+_RANGE = re.compile(r"(\d{1,5}) ?[-–] ?(\d{1,5})")
+
+
+def split_note(text: str) -> tuple[str, str]:
+    """Return the address in a text, and what it says about the flat, the floor or the bell, as it is written."""
+    text = " ".join(text.replace("\n", ", ").split())
+    address, notes, end = "", [], 0
+    for found in _NOTE.finditer(text):
+        if _BEFORE_NOTE.search(before := address + text[end : found.start()]):
+            address, end = f"{before},", found.end()
+            notes.append(found[0].strip())
+    address = ", ".join(part.strip(" -/") for part in re.split(r"[,;()]", address + text[end:]) if terms_of(part))
+    return (address, ", ".join(notes)) if address and notes else (text, "")
+
+
+def house_number_in(text: str, terms: Sequence[str], expected: str) -> str:
+    """Return the house number of a text as it is written. ``terms``: those of the text that are not the street's name.
+
+    An unusual number counts if it is the ``expected`` one. A long one counts at the start, and is otherwise a postcode.
+    """
+    usual = [form for number, letter in _NUMBER.findall(text) for form in (number + letter, number)]
+    forms = [*usual, expected, *re.findall(r"^[1-9]\d{3,4}[a-zA-Z]?\b", text)]
+    present = [form for form in forms if Counter(terms_of(form)) <= Counter(terms)]
+    return max(present, key=lambda form: len(terms_of(form)), default="")
+
+
+def houses_of(number: str) -> list[str]:
+    """Return the houses that a number stands for, the lowest first. 10-14 are three houses on one side of a street."""
+    first, last = map(int, found.groups()) if (found := _RANGE.fullmatch(number)) else (0, 0)
+    if first < last:
+        return [str(one) for one in range(first, last + 1, 1 if (last - first) % 2 else 2)]
+    return [" ".join(terms_of(number))]
+
+
+def split_country(terms: list[str]) -> tuple[list[str], str]:
+    """Return the terms without the country at their end, and its ISO code, which is empty if there is none."""
+    for start in range(max(len(terms) - COUNTRY_WORDS, 0), len(terms)):
+        if code := country_named(terms[start:]):
+            return terms[:start], code
+    return terms, ""
+
+
+def country_named(terms: list[str]) -> str:
+    """Return the ISO code of the country with this name or code, or an empty text."""
+    return _countries().get(joined(terms), "")
+
+
+@cache
+def _countries() -> dict[str, str]:
+    names = [item for language in LANGUAGES for item in Locale(language).territories.items() if item[0].isalpha()]
+    usual = {"usa": "US", "principatdandorra": "AD"} | dict.fromkeys(("uk", "england", "scotland", "wales"), "GB")
+    return {joined(terms_of(form)): code for code, name in names for form in (name, code)} | usual

@@ -1,0 +1,62 @@
+"""Andorra's addresses, written in the usual ways, are found or asked about, and never taken for another place.
+
+The extract has only three houses. So each of its streets also gets an invented number, and must be found as a street.
+No address is left out: a question about a duplicate counts as asked, and the other duplicate as wrong.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+
+import pytest
+from anyascii import anyascii
+
+from geo.travel.models import one_great_circle_m
+from services.addresses.ranking import SAME_PLACE_M, STREET, clear_match
+from services.addresses.written import split_note
+from tests.services.addresses.test_index import ANDORRA, matches
+from tests.support.addresses import index_of
+
+ADDRESSES = """
+WITH name AS (SELECT * FROM address_name JOIN address_market USING (index_id) WHERE market_id = 'andorra')
+SELECT split_part(names, ';', 1), '27', area, position FROM name WHERE kind = $1
+UNION ALL
+SELECT split_part(names, ';', 1), house_number, house.area, house.position
+FROM name JOIN address_point AS house USING (index_id, name_id) WHERE house_number <> ''
+"""
+SHORT = {"Carrer ": "C/ ", "Avinguda ": "Av. ", "Carretera ": "Ctra. ", "Plaça ": "Pl. ", "Sant ": "St. "}
+
+
+def spellings(street: str, number: str, town: str) -> list[str]:
+    short = re.sub("|".join(SHORT), lambda found: SHORT[found[0]], street)
+    return [
+        f"{street} {number}, {town}",
+        f"{number} {street}, {town}, Andorre",
+        anyascii(f"{street} {number} {town}").upper(),
+        f"{short}, {number}, 2n 1a, {town}",
+        f"{re.sub(r' (de la|dels?|de) ', ' ', short)} nº {number}, {town} (Andorra)",
+        f"Apt 3, {number} {short}, {town}",
+    ]
+
+
+@pytest.mark.skipif(not ANDORRA.exists(), reason="the extract of Andorra is not on this machine")
+@pytest.mark.full
+async def test_nineteen_in_twenty_addresses_are_right_at_once_and_none_is_wrong(pool, postgres, tmp_path) -> None:
+    index = index_of(ANDORRA, tmp_path, pool, postgres.dsn, "andorra")
+    await index.load()
+    rows = [(*row[:2], row[2].rpartition(", ")[2], row[3]) for row in await pool.fetch(ADDRESSES, STREET)]
+    counts = {"usual": Counter[str](), "contradicted": Counter[str]()}
+    for street, number, town, point in rows:
+        for text in spellings(street, number, town):
+            found = clear_match(await matches(index, split_note(text)[0]))
+            is_right = found and one_great_circle_m(*point, *found.candidate.point) <= SAME_PLACE_M
+            counts["usual"]["right" if is_right else "wrong" if found else "asked"] += 1
+        # A town at the other end of the country, another country, and the only postcode of the map.
+        far = "Sant Julià de Lòria" if point[0] > 42.52 else "Soldeu"
+        for area in (far, f"{town}, France", *([] if "Andorra la Vella" in town else [f"AD500 {town}"])):
+            found = clear_match(await matches(index, f"{street} {number}, {area}"))
+            counts["contradicted"]["wrong" if found else "asked"] += 1
+    print(len(rows), "addresses:", counts)
+    assert not any(count["wrong"] for count in counts.values())
+    assert counts["usual"]["right"] >= 0.95 * counts["usual"].total()
