@@ -162,15 +162,14 @@ class AddressIndex:
         return []
 
     async def _with_postcodes(self, index_id: int, candidates: list[Candidate], postcodes: set[str]) -> list[Candidate]:
-        """Return the candidates, each with those of the postcodes that the map has only in other towns."""
+        """Return the candidates, each with whether its town has the postcodes, as far as the map knows them."""
         towns = {
             postcode: {_town(row["part"]) for row in rows}
             for postcode in postcodes
             if (rows := await self._fetch("postcode_areas", index_id, postcode))
         }
         return [
-            replace(one, foreign_postcodes=frozenset(code for code in towns if _town(one.area) not in towns[code]))
-            for one in candidates
+            replace(one, town_postcodes={code: _town(one.area) in towns[code] for code in towns}) for one in candidates
         ]
 
     async def at(self, point: Point) -> Candidate | None:

@@ -7,8 +7,8 @@ match is clear only without a contradiction, and if no other place fits about as
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from geo.travel.models import one_great_circle_m
@@ -38,6 +38,8 @@ HOUSE, STREET, PLACE, LOCALITY = (
 # Costs of differences between a text and a candidate.
 FILLER, IN_RANGE, IN_AREA, OMITTED_TYPE, UNFINISHED, UNKNOWN_POSTCODE = 0.05, 0.05, 0.1, 0.2, 0.25, 0.3
 OMITTED_WORD, IN_CONTEXT, TYPING_ERROR, OTHER_NUMBER, UNKNOWN_WORD = 0.35, 0.5, 0.5, 1.0, 2.0
+# It is close to UNKNOWN_POSTCODE, so that a postcode that the map lacks never decides between two towns.
+OTHER_POSTCODE = 0.4
 # A candidate fits about as well as the best one if its cost is higher by less than this.
 MARGIN = 0.175
 # Costs that only order the results: outside the service area, for each factor e of the kilometres from the focus, and
@@ -59,7 +61,7 @@ class Candidate:
 
     ``names``: its name, then its other names; for a house, those of its street. ``area``: the end of its label, such as
     postcode and city. ``context``: other words that people may add, such as the nearest city and the country.
-    ``foreign_postcodes``: those in the text that the source knows only in other towns.
+    ``town_postcodes``: for each postcode of the text that the source knows, whether the town has it.
     """
 
     kind: pb.AddressKind
@@ -68,7 +70,7 @@ class Candidate:
     area: str
     context: str
     point: Point
-    foreign_postcodes: frozenset[str] = frozenset()
+    town_postcodes: Mapping[str, bool] = field(default_factory=dict)
 
     @property
     def lacks_house(self) -> bool:
@@ -130,7 +132,7 @@ def ranked(
     for candidate, is_served in zip(candidates, served, strict=True):
         focus_m = 0.0 if focus is None else one_great_circle_m(*focus, *candidate.point)
         matches.append(replace(compared(text, candidate, country), is_served=is_served, focus_m=focus_m))
-    houses = [match.candidate for match in matches if match.fits and match.candidate.kind == HOUSE]
+    houses = [match.candidate for match in matches if match.candidate.kind == HOUSE]
     matches = [match for match in matches if not any(_is_street_of(match.candidate, house) for house in houses)]
 
     def order(match: Match) -> tuple[float, bool]:
@@ -141,7 +143,9 @@ def ranked(
 
 
 def _is_street_of(street: Candidate, house: Candidate) -> bool:
-    return street.lacks_house and (street.names, street.context) == (house.names, house.context)
+    """Return whether a street only repeats one of its houses."""
+    is_same = street.lacks_house and (street.names, street.context) == (house.names, house.context)
+    return is_same and terms_of(street.house_number) == terms_of(house.house_number)
 
 
 def clear_match(matches: Sequence[Match]) -> Match | None:
@@ -240,9 +244,9 @@ def _explain_surroundings(
     known = (candidate.kind == HOUSE and postcodes_in(area)) or postcodes_in(context)
     postcodes, differences = postcodes_in(terms), []
     for postcode in postcodes:
-        is_other = known or postcode in candidate.foreign_postcodes
-        unconfirmed = (OTHER_NUMBER, False) if is_other else (UNKNOWN_POSTCODE, True)
-        differences.append((IN_AREA, True) if postcode in known else unconfirmed)
+        is_right = postcode in known if known else candidate.town_postcodes.get(postcode)
+        checked = (IN_AREA, True) if is_right else (OTHER_POSTCODE, False)
+        differences.append((UNKNOWN_POSTCODE, True) if is_right is None else checked)
     terms = [term for term in terms if term not in postcodes]
     for words, base in ((area, IN_AREA), (context, IN_CONTEXT)):
         terms, _, paired = _pair(terms, words, last)

@@ -25,7 +25,7 @@ _SIDE = r"(?:links|rechts|mitte|li|re|left|right|(?:porte\ |à\ )?(?:gauche|droi
 _NOTE = re.compile(
     rf"""(?<!\w)(?:
         {_ORDINAL}\ ?{_FLOOR} | \d{{1,2}}\ ?{_FLOOR}{_PART_ENDS}
-        | (?:{_UNIT}(?:[.:]?\ |\.|(?=\d))(?:n[or°º]\.?\ ?)? | (?<=\d\ )\# | (?<=,\ )\#)
+        | (?:{_UNIT}(?:[.:]?\ |\.|(?=\d))(?:n[or°º]\.?\ ?)? | (?<=\ )\#)
             (?:[a-z]?\d{{1,4}}(?:\.\d+)?[a-z]?|[a-z](?!['’]))
         | (?:(?<=\d\ )|(?<=\d,\ ))\d{{1,2}}(?:[rntè]|\.?[ºª°])(?:[\ -]?(?:\d[aª]?|[a-h]))?  # 2n 1a, 3º B
         | eg|dg|rdc|(?:erd|dach)geschoss|(?:hoch)?parterre|souterrain|rez.de.chauss[ée]e|baixos|basement

@@ -68,7 +68,8 @@ class Addresses:
             call.caller = replace(caller, role=OPERATOR)  # so that the log records the access
         call.report(client_id)
         recipients, (text, note) = await self.recipients(client_id), split_note(request.text)
-        found, limit = recipients.search(request.text)[:RECIPIENTS], request.limit or RESULTS
+        found = (await asyncio.to_thread(recipients.search, request.text))[:RECIPIENTS]
+        limit = request.limit or RESULTS
         if self._source is not None or not found:
             near = point_of(request.near) if request.HasField("near") else None
             async with self._in_time() as source:

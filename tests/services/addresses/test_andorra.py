@@ -55,6 +55,8 @@ async def test_nineteen_in_twenty_addresses_are_right_at_once_and_none_is_wrong(
         # A town at the other end of the country, another country, and the only postcode of the map.
         far = "Sant Julià de Lòria" if point[0] > 42.52 else "Soldeu"
         for area in (far, f"{town}, France", *([] if "Andorra la Vella" in town else [f"AD500 {town}"])):
+            if any((row[0].lower(), row[2]) == (street.lower(), area) for row in rows):
+                continue  # that town has such a street too
             found = clear_match(await matches(index, f"{street} {number}, {area}"))
             counts["contradicted"]["wrong" if found else "asked"] += 1
     print(len(rows), "addresses:", counts)

@@ -13,7 +13,7 @@ import pytest
 
 from dispatcher.core.errors import MarketUnavailable
 from services.addresses.index import file_of
-from services.addresses.ranking import clear_match, ranked
+from services.addresses.ranking import HOUSE, Candidate, clear_match, ranked
 from services.addresses.words import words_of
 from tests.support.addresses import ALDOSA, BIXES, beside, index_of, write_villages
 
@@ -86,6 +86,14 @@ async def test_a_house_far_away_is_not_clear_if_a_nearer_street_has_the_same_nam
     found = await villages.search("Carrer Major 7", None, is_finished=True)
     assert clear_match(ranked("Carrer Major 7", found, [True] * len(found), ALDOSA))
     assert not clear_match(ranked("Carrer Major 7", found, [True] * len(found), BIXES))
+
+
+def test_a_postcode_that_the_map_lacks_does_not_choose_the_town_without_postcodes() -> None:
+    found = [
+        Candidate(HOUSE, ["Mill Rd"], "5", area, "", at) for area, at in (("AD100 Aldosa", ALDOSA), ("Bixes", BIXES))
+    ]
+    assert clear_match(ranked("Mill Rd 5, AD100", found, [True, True], None)).candidate.point == ALDOSA
+    assert not clear_match(ranked("Mill Rd 5, AD101", found, [True, True], None))
 
 
 async def test_an_index_with_other_terms_is_built_again_from_its_file(pool, postgres, tmp_path, monkeypatch) -> None:

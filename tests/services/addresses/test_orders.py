@@ -58,6 +58,7 @@ async def test_orders_stops_changes_corrections_and_series_take_addresses(rider,
     [
         ("12 Mill Road, Apt 3", "Apt 3"),
         ("12 Mill Road Apt. 14 Aldosa", "Apt. 14"),
+        ("12 Mill Road #14", "#14"),
         ("Flat 14, 12 Mill Road", "Flat 14"),
         ("Mill Rd 12 (3rd floor)", "3rd floor"),
         ("Mill Rd 12, 2. OG links, Aldosa", "2. OG, links"),
