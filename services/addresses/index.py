@@ -162,14 +162,15 @@ class AddressIndex:
         return []
 
     async def _with_postcodes(self, index_id: int, candidates: list[Candidate], postcodes: set[str]) -> list[Candidate]:
-        """Return the candidates, each with whether its town has the postcodes, as far as the map knows them."""
-        towns = {
-            postcode: {_town(row["part"]) for row in rows}
+        """Return the candidates, each with whether its city has the postcodes, as far as the map knows them."""
+        cities = {
+            postcode: {_city(row["part"]) for row in rows}
             for postcode in postcodes
             if (rows := await self._fetch("postcode_areas", index_id, postcode))
         }
         return [
-            replace(one, town_postcodes={code: _town(one.area) in towns[code] for code in towns}) for one in candidates
+            replace(one, city_postcodes={code: _city(one.area) in cities[code] for code in cities})
+            for one in candidates
         ]
 
     async def at(self, point: Point) -> Candidate | None:
@@ -245,8 +246,8 @@ def _needed(words: list[str]) -> list[str]:
     ]
 
 
-def _town(area: str) -> str:
-    """Return the town at the end of an area, without its postcode."""
+def _city(area: str) -> str:
+    """Return the city at the end of an area, without its postcode."""
     return joined([*filter(str.isalpha, terms_of(area.rpartition(", ")[2]))])
 
 

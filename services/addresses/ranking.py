@@ -1,6 +1,6 @@
 """Compare a text with the candidates of an index or geocoder: order them, and decide whether one is a clear match.
 
-A candidate explains each written term, as its name, number, postcode, town or country, or the term contradicts it. A
+A candidate explains each written term, as its name, number, postcode, city or country, or the term contradicts it. A
 match is clear only without a contradiction, and if no other place fits about as well.
 """
 
@@ -38,7 +38,7 @@ HOUSE, STREET, PLACE, LOCALITY = (
 # Costs of differences between a text and a candidate.
 FILLER, IN_RANGE, IN_AREA, OMITTED_TYPE, UNFINISHED, UNKNOWN_POSTCODE = 0.05, 0.05, 0.1, 0.2, 0.25, 0.3
 OMITTED_WORD, IN_CONTEXT, TYPING_ERROR, OTHER_NUMBER, UNKNOWN_WORD = 0.35, 0.5, 0.5, 1.0, 2.0
-# It is close to UNKNOWN_POSTCODE, so that a postcode that the map lacks never decides between two towns.
+# It is close to UNKNOWN_POSTCODE, so that a postcode that the map lacks never decides between two cities.
 OTHER_POSTCODE = 0.4
 # A candidate fits about as well as the best one if its cost is higher by less than this.
 MARGIN = 0.175
@@ -61,7 +61,7 @@ class Candidate:
 
     ``names``: its name, then its other names; for a house, those of its street. ``area``: the end of its label, such as
     postcode and city. ``context``: other words that people may add, such as the nearest city and the country.
-    ``town_postcodes``: for each postcode of the text that the source knows, whether the town has it.
+    ``city_postcodes``: for each postcode of the text that the source knows, whether the city has it.
     """
 
     kind: pb.AddressKind
@@ -70,7 +70,7 @@ class Candidate:
     area: str
     context: str
     point: Point
-    town_postcodes: Mapping[str, bool] = field(default_factory=dict)
+    city_postcodes: Mapping[str, bool] = field(default_factory=dict)
 
     @property
     def lacks_house(self) -> bool:
@@ -196,9 +196,9 @@ def _match(text: str, candidate: Candidate, country: str) -> Match:
     names_door = bool(number) and all(is_minor for _, is_minor in differences)
     left, around = _explain_surroundings(left, candidate, country, typed[-1:])
     differences += around
-    # An unknown first part is the name of a firm or person if the town follows. Otherwise it may be another town.
-    first, names_town = text.partition(",")[0], (IN_AREA, True) in around
-    note = first if names_door and names_town and left == terms_of(first) and not digits_of(first) else ""
+    # An unknown first part is the name of a firm or person if the city follows. Otherwise it may be another city.
+    first, names_city = text.partition(",")[0], (IN_AREA, True) in around
+    note = first if names_door and names_city and left == terms_of(first) and not digits_of(first) else ""
     unknown = [term for term in left if term not in FILLERS and not note]
     differences += [(OTHER_NUMBER if digits_of(term) else UNKNOWN_WORD, False) for term in unknown]
     cost = round(
@@ -211,7 +211,7 @@ def _match(text: str, candidate: Candidate, country: str) -> Match:
     fits = all(is_minor for _, is_minor in differences)
     shared = set(name) - set(omitted) - FILLERS - STREET_TYPES
     is_similar = bool(shared) and (not unknown or (has_houses and STREET_TYPES.issuperset(unknown)))
-    return Match(candidate, cost, fits, fits or is_similar or (names_door and (names_town or len(unknown) > 1)), note)
+    return Match(candidate, cost, fits, fits or is_similar or (names_door and (names_city or len(unknown) > 1)), note)
 
 
 def _compounded(terms: list[str], others: list[str]) -> list[str]:
@@ -232,7 +232,7 @@ def _omission(term: str, *, is_house: bool) -> tuple[float, bool]:
 def _explain_surroundings(
     terms: list[str], candidate: Candidate, country: str, last: list[str]
 ) -> tuple[list[str], list[tuple[float, bool]]]:
-    """Explain terms as a candidate's country, postcode and town. Return the others, and differences as in ``_pair``."""
+    """Explain terms as a candidate's country, postcode and city. Return the others, and differences as in ``_pair``."""
     if not terms:
         return [], []
     area, parts = terms_of(candidate.area), [terms_of(part) for part in candidate.context.split(", ")]
@@ -244,7 +244,7 @@ def _explain_surroundings(
     known = (candidate.kind == HOUSE and postcodes_in(area)) or postcodes_in(context)
     postcodes, differences = postcodes_in(terms), []
     for postcode in postcodes:
-        is_right = postcode in known if known else candidate.town_postcodes.get(postcode)
+        is_right = postcode in known if known else candidate.city_postcodes.get(postcode)
         checked = (IN_AREA, True) if is_right else (OTHER_POSTCODE, False)
         differences.append((UNKNOWN_POSTCODE, True) if is_right is None else checked)
     terms = [term for term in terms if term not in postcodes]

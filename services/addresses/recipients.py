@@ -6,6 +6,7 @@ ignored. So a coarsened position is never used.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -22,20 +23,20 @@ class Recipients:
     """The stops of a client's ``jobs``, which come newest first. A cancelled job or failed stop may be a mistake."""
 
     def __init__(self, jobs: Iterable[job_pb.Job]) -> None:
-        self._stops: dict[tuple[bytes, str], tuple[job_pb.JobStop, list[str]]] = {}
+        self._stops: dict[tuple[bytes, str], job_pb.JobStop] = {}
         for stop in (one for job in jobs if job.state != job_pb.JOB_STATE_CANCELLED for one in job.stops):
             key = stop.place.SerializeToString(), stop.details.contact_name
             if stop.place.label and stop.state != job_pb.STOP_STATE_FAILED and key not in self._stops:
-                self._stops[key] = stop, terms_of(stop.place.label)
+                self._stops[key] = stop
 
     def search(self, text: str) -> list[pb.Address]:
         """Return the named recipients in whose name or address each typed word begins a word. Numbers must be equal."""
         typed, found = terms_of(text), dict[tuple[str, str], pb.Address]()
-        for stop, label in sorted(self._stops.values(), key=lambda one: one[0].place.approximate):
+        for stop in sorted(self._stops.values(), key=lambda one: one.place.approximate):
             name, place = stop.details.contact_name, stop.place
-            terms = terms_of(name) + label
+            terms = terms_of(f"{name} {place.label}") if name else []
             fits = (one in terms if one.isdigit() else any(term.startswith(one) for term in terms) for one in typed)
-            if name and typed and all(fits):
+            if typed and all(fits):
                 address = pb.Address(place=place, kind=PLACE, name=name, area=place.label, details=stop.details)
                 found.setdefault((name, place.label), address)
         return [*found.values()]
@@ -51,7 +52,7 @@ class Recipients:
 
     def recall(self, text: str, contact_name: str, matches: Sequence[Match]) -> Match | None:
         """Return the one place that a text has meant before: for this recipient, or else as the label of a stop."""
-        name, typed = terms_of(contact_name), terms_of(text)
+        name = terms_of(contact_name)
         known = [
             self.pinned(match)
             for match in matches
@@ -59,19 +60,21 @@ class Recipients:
             if any(terms_of(stop.details.contact_name) == name for stop in self.stops_at(match.candidate))
         ] or [
             Match(Candidate(PLACE, [text], "", "", "", point_of(stop.place.position)), 0.0, fits=True)
-            for stop, label in self._stops.values()
-            if label == typed and not stop.place.approximate and terms_of(stop.details.contact_name) in (name, [])
+            for stop in self._stops.values()
+            if stop.place.label.casefold() == text.casefold() and not stop.place.approximate
+            if terms_of(stop.details.contact_name) in (name, [])
         ]
         return known[0] if known and all(known[0].metres_to(one) <= SAME_STREET_M for one in known) else None
 
     def stops_at(self, candidate: Candidate) -> list[job_pb.JobStop]:
         """Return the stops near a house or place whose labels name it, in any spelling."""
         door = replace(candidate, kind=HOUSE) if candidate.house_number else candidate
+        digits = re.split(r"\D", door.house_number)[0]
         needed = set(terms_of(door.house_number or door.names[0]))
         return [
             stop
-            for stop, label in self._stops.values()
-            if door.kind in (HOUSE, PLACE) and needed.issubset(label)
+            for stop in self._stops.values()
+            if door.kind in (HOUSE, PLACE) and digits in stop.place.label
             if one_great_circle_m(*door.point, *point_of(stop.place.position)) <= SAME_STREET_M
-            if compared(split_note(stop.place.label)[0], door).fits
+            if needed.issubset(terms_of(stop.place.label)) and compared(split_note(stop.place.label)[0], door).fits
         ]

@@ -83,7 +83,7 @@ _ADDRESS_REWRITES = (
 # The country before a postcode, as in D-01067, and the sign before a house number.
 _PREFIX = re.compile(r"\b[A-Z]{1,2}-(?=\d{4})|\b[nN]°")
 # The type of street at the end of a compound.
-_ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)$")
+_ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)\Z")
 # 01067, AD500, 1012AB or CB12AB.
 _POSTCODE = re.compile(r"\d{4,}(?:[a-z]{2})?|[a-z]{1,2}(?:\d{3,}|\d\w?\d[a-z]{2})")
 # The most words that people write for one compound.

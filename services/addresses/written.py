@@ -20,7 +20,7 @@ _UNIT = rf"""(?:{_FLOOR}|app?t?|app?arte?ment|flat|unit|suite|room|level|door|bu
     |wohnung|whg|we|top|t[üu]r|stiege|aufgang|eingang|haus|geb[äa]ude|zimmer|raum)"""
 _ORDINAL = r"""(?:\d{1,2}(?:\.|st|nd|rd|th|er|i?[èe]me|[eèrntaºª°])
     |ground|top|first|second|third|premier|dernier|\w+i[èe]me|(?:ers|zwei|drit|vier)ter?)"""
-_PART_ENDS = r"(?=\.?\s*(?:[,;)]|$))"
+_PART_ENDS = r"(?=\.?\s*(?:[,;)]|\Z))"
 _SIDE = r"(?:links|rechts|mitte|li|re|left|right|(?:porte\ |à\ )?(?:gauche|droite)|izq|dcha)"
 _NOTE = re.compile(
     rf"""(?<!\w)(?:
@@ -37,7 +37,7 @@ _NOTE = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 # A note begins a part of the text, or follows both street and number. Elsewhere its words belong to a name.
-_BEFORE_NOTE = re.compile(r"(?:^|[,;(]|\d ?(?:[a-z]|bis|ter)?| -|^\d.*\w \w+)\W*$", re.IGNORECASE)
+_BEFORE_NOTE = re.compile(r"(?:^|[,;(]|\d ?(?:[a-z]|bis|ter)?| -|^\d.*\w \w+)\W*\Z", re.IGNORECASE)
 # 12, 12a, 12 bis or 12-14, but not 42nd. The second group is a letter that may also belong to the street, as in 12 W.
 _NUMBER = re.compile(r"(?<![\da-z])(\d{1,3}(?: ?[-–/] ?\d{1,3})*(?: ?(?:bis|ter)|[a-z])?)([ -][a-z])?\b", re.IGNORECASE)
 _RANGE = re.compile(r"(\d{1,5}) ?[-–] ?(\d{1,5})")

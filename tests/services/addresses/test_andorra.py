@@ -28,15 +28,15 @@ FROM name JOIN address_point AS house USING (index_id, name_id) WHERE house_numb
 SHORT = {"Carrer ": "C/ ", "Avinguda ": "Av. ", "Carretera ": "Ctra. ", "Plaça ": "Pl. ", "Sant ": "St. "}
 
 
-def spellings(street: str, number: str, town: str) -> list[str]:
+def spellings(street: str, number: str, city: str) -> list[str]:
     short = re.sub("|".join(SHORT), lambda found: SHORT[found[0]], street)
     return [
-        f"{street} {number}, {town}",
-        f"{number} {street}, {town}, Andorre",
-        anyascii(f"{street} {number} {town}").upper(),
-        f"{short}, {number}, 2n 1a, {town}",
-        f"{re.sub(r' (de la|dels?|de) ', ' ', short)} nº {number}, {town} (Andorra)",
-        f"Apt 3, {number} {short}, {town}",
+        f"{street} {number}, {city}",
+        f"{number} {street}, {city}, Andorre",
+        anyascii(f"{street} {number} {city}").upper(),
+        f"{short}, {number}, 2n 1a, {city}",
+        f"{re.sub(r' (de la|dels?|de) ', ' ', short)} nº {number}, {city} (Andorra)",
+        f"Apt 3, {number} {short}, {city}",
     ]
 
 
@@ -47,16 +47,16 @@ async def test_nineteen_in_twenty_addresses_are_right_at_once_and_none_is_wrong(
     await index.load()
     rows = [(*row[:2], row[2].rpartition(", ")[2], row[3]) for row in await pool.fetch(ADDRESSES, STREET)]
     counts = {"usual": Counter[str](), "contradicted": Counter[str]()}
-    for street, number, town, point in rows:
-        for text in spellings(street, number, town):
+    for street, number, city, point in rows:
+        for text in spellings(street, number, city):
             found = clear_match(await matches(index, split_note(text)[0]))
             is_right = found and one_great_circle_m(*point, *found.candidate.point) <= SAME_PLACE_M
             counts["usual"]["right" if is_right else "wrong" if found else "asked"] += 1
-        # A town at the other end of the country, another country, and the only postcode of the map.
+        # A city at the other end of the country, another country, and the only postcode of the map.
         far = "Sant Julià de Lòria" if point[0] > 42.52 else "Soldeu"
-        for area in (far, f"{town}, France", *([] if "Andorra la Vella" in town else [f"AD500 {town}"])):
+        for area in (far, f"{city}, France", *([] if "Andorra la Vella" in city else [f"AD500 {city}"])):
             if any((row[0].lower(), row[2]) == (street.lower(), area) for row in rows):
-                continue  # that town has such a street too
+                continue  # that city has such a street too
             found = clear_match(await matches(index, f"{street} {number}, {area}"))
             counts["contradicted"]["wrong" if found else "asked"] += 1
     print(len(rows), "addresses:", counts)

@@ -88,7 +88,7 @@ async def test_a_house_far_away_is_not_clear_if_a_nearer_street_has_the_same_nam
     assert not clear_match(ranked("Carrer Major 7", found, [True] * len(found), BIXES))
 
 
-def test_a_postcode_that_the_map_lacks_does_not_choose_the_town_without_postcodes() -> None:
+def test_a_postcode_that_the_map_lacks_does_not_choose_the_city_without_postcodes() -> None:
     found = [
         Candidate(HOUSE, ["Mill Rd"], "5", area, "", at) for area, at in (("AD100 Aldosa", ALDOSA), ("Bixes", BIXES))
     ]

@@ -194,7 +194,7 @@ async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit)
 
 
 async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_address_clears_it(visit: Visit) -> None:
-    order = delivery(ALDOSA, "Mill Rd 12, Apt 3")
+    order = delivery(ALDOSA, "Carrer Major 10, Apt 3")
     order.content.dropoff.contact_name, order.content.dropoff.phone = "Eva Roca", "123 456"
     await visit.operator.call(PlaceJobRequest(client_id="dairy", spec=order))
     await visit.sign_in("client", "dairy")
