@@ -13,7 +13,7 @@ from matching.deterministic_time import DeterministicTime
 from matching.edges.costs import unmatched_cost
 from matching.edges.graph import Candidates
 from matching.edges.routes import RoutedEdges
-from matching.problem import MISSING, Problem
+from matching.problem import MISSING, Insertion, Problem
 from matching.problem.jobs import FEWEST_STOPS
 from matching.solve.candidates import NearestPairs, candidates_of, routed_pairs
 from matching.solve.choice import Choice
@@ -36,7 +36,9 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
     planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
     shops, budget, door = parcels_by_shop(problem), nearest.search.round_budget, np.zeros(unmatched.size, np.int64)
     if len(candidates):
-        costs = RouteCosts(problem, budget.part(SEARCH_SHARE / (2 if shops else 1)))
+        # Tours need a part of the budget, and so do offers for all routes at once.
+        is_halved = shops or not problem.commitment.wait_while_safe
+        costs = RouteCosts(problem, budget.part(SEARCH_SHARE / (2 if is_halved else 1)))
         is_searched = ~np.isin(candidates.job, np.concatenate([[], *shops]))
         search = RouteSearch(costs, candidates.job[is_searched], candidates.courier[is_searched], unmatched)
         plan = search.run(planned if problem.planned is None else problem.planned)
@@ -89,7 +91,8 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
     """Return the new pickups of the routes (W, B) that cannot wait for the next round, as many as an offer may have."""
     problem, nodes = costs.problem, costs.nodes
     rule, sharing, is_pickup = problem.commitment, problem.sharing, costs.is_new_pickup[routes]
-    served_s, driving_s, _ = costs.times(routes, courier)
+    # A courier who finds goods ready early drives on, and must have the next pickup by then.
+    served_s, driving_s, _ = costs.times(routes, courier, if_early=True)
     sets_off_s = np.concatenate([problem.couriers.starts_in_s[None, courier], served_s[:-1]])
     sets_off_s += nodes.stay_s[costs.previous(routes, courier)]
     if rule.wait_while_safe:
@@ -102,13 +105,11 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
     is_due |= is_next & here_or_later(
         np.isin(routes, costs.first_accepted + np.flatnonzero(problem.couriers.plans.is_parcel))
     )
-    must = is_pickup & here_or_later(is_pickup & is_due)
+    must = is_pickup & here_or_later(is_pickup & is_due) if rule.wait_while_safe else is_pickup
     if sharing.one_pickup:
         # The pickups before the first drop-off are one visit.
         must = must[0] & np.logical_and.accumulate(is_pickup)
-    in_progress = -np.minimum(nodes.load[costs.accepted[:, courier], -1], 0).sum(axis=0)
-    room = np.minimum(sharing.jobs_per_offer, sharing.jobs_per_courier - in_progress)
-    first_ones: Bools = must & (must.cumsum(axis=0) <= room)
+    first_ones: Bools = must & (must.cumsum(axis=0) <= costs.offer_room[courier])
     return first_ones
 
 
@@ -120,8 +121,9 @@ def _add_offers(costs: RouteCosts, plan: Plan, edges: RoutedEdges) -> Bools:
     routes = plan.routes[:, courier]
     must = _must_begin(costs, routes, courier)
     is_offered[routes[must] // 2] = True
-    # One job for an idle courier has its edge already.
-    needs_edge = must.sum(axis=0) > problem.couriers.idle[courier]
+    # One job for an idle courier has its edge already. That edge is also the best one if accepted stops may move.
+    may_reorder = problem.couriers.plans.reorder & (problem.sharing.insertion is Insertion.REORDER)
+    needs_edge = must.sum(axis=0) > (problem.couriers.idle | may_reorder)[courier]
     routes, courier = routes[:, needs_edge], courier[needs_edge]
     is_later = np.zeros(costs.is_new_pickup.size, bool)
     is_later[: costs.first_accepted] = ~is_offered.repeat(2)
