@@ -10,7 +10,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from time import monotonic
 
@@ -28,6 +28,8 @@ from dispatcher.money.tariffs import usual_kind
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 from gig.v1.people_service_pb2 import SetProfileRequest
+from services.addresses.recipients import Recipients
+from services.addresses.written import split_note
 from services.calls.call import Call
 from services.spreadsheets.cells import only, tidy
 from services.spreadsheets.columns import COLUMNS, column_of_field
@@ -47,7 +49,7 @@ from services.spreadsheets.reader import OrderReader
 from services.spreadsheets.sheets import unreadable
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
-from services.worker.methods.addresses import Addresses
+from services.worker.methods.addresses import Addresses, add_notes
 from services.worker.views.page_tokens import decode_page_token, page_token
 
 # A call ends after this many rows, or after the row in which this many wall seconds have passed.
@@ -71,6 +73,7 @@ class Import:
     # The keys of the columns of the file, and the client and identity of each of its rows.
     _columns: frozenset[str] = frozenset()
     _in_file: frozenset[tuple[str, object]] = frozenset()
+    _recipients: dict[str, Recipients] = field(default_factory=dict)
 
     async def response(self) -> pb.ImportJobsResponse:
         """Check or place a page of rows. Raises InvalidField for the whole file, and MarketUnavailable."""
@@ -182,18 +185,25 @@ class Import:
                 if choice.row == order.row and choice.HasField(end):
                     place, chosen = getattr(spec, end), getattr(choice, end)
                     row.matches.add(field=end, text=place.address, found=chosen.label)
+                    add_notes(getattr(spec.content, end), split_note(place.address)[1])
                     place.CopyFrom(chosen)
         if not spec.HasField("pickup"):
             profile = queries.profile(market, row.client_id)
             if not profile.HasField("place"):
                 raise InvalidField("pickup", "is required, because the client has no usual pickup", "NO_PICKUP")
             spec.pickup.CopyFrom(profile.place)
-        for field, text in violations_of(spec):
-            raise InvalidField(field, text)
+        for path, text in violations_of(spec):
+            raise InvalidField(path, text)
         for end, place in (("pickup", spec.pickup), ("dropoff", spec.dropoff)):
             with keeping_place(getattr(known, end), place) if known else nullcontext():
                 if place.address:
-                    row.matches.append(await self.addresses.locate_imported(end, place))
+                    row.matches.append(await self._locate(end, row))
+
+    async def _locate(self, end: str, row: pb.ImportedRow) -> pb.AddressMatch:
+        """Replace the address at one end of a row's job. Read each client's recipients once for all rows."""
+        if row.client_id not in self._recipients:
+            self._recipients[row.client_id] = await self.addresses.recipients(row.client_id)
+        return await self.addresses.locate_imported(end, row.spec, self._recipients[row.client_id])
 
     def _previewed(self, market: Market, command: Command) -> job_pb.Job:
         if command.request.client_id == self.call.request.client_id:
@@ -258,8 +268,8 @@ class Import:
     async def _change(self, row: pb.ImportedRow) -> None:
         """Price the change of a job to ``row.spec``, and make it if the request says so."""
         request, served, caller = self.call.request, self.served, self.call.caller
-        for field, text in violations_of(row.spec):
-            raise InvalidField(field, text)
+        for path, text in violations_of(row.spec):
+            raise InvalidField(path, text)
         command = partial(Command, role=caller.role, caller_id=caller.person_id, live=served.positions)
         quoting = command(pb.QuoteChangeRequest(client_id=row.client_id, job_id=row.job_id, spec=row.spec))
         _show_price(row, await served.read_with_routes(lambda _: served.preview(quoting)[-1].change_quoted.change))

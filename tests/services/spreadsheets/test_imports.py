@@ -163,6 +163,7 @@ def day(market: HandMarket, ahead: int = 0) -> str:
     ("column", "text", "fields"),
     [
         ("Address", OTHER, ["address"]),
+        ("Address", f"{HOUSE}, Apt 3", ["notes"]),
         ("Name", "Eve", ["contact"]),
         ("Name", "", ["contact"]),
         ("Cash", "0", ["cash"]),
