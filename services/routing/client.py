@@ -15,7 +15,7 @@ from yarl import URL
 from geo.travel.models import Profile
 from geo.travel.roads.model import Route, RouteQuery
 from geo.units import Point
-from services.addresses.words import words_of
+from services.addresses.words import terms_of
 from services.runtime.logs import redact_error
 
 # Wall seconds for one request, and the most bytes of its response: a line of about 100,000 points.
@@ -157,9 +157,9 @@ async def _body(response: aiohttp.ClientResponse) -> bytearray:
 
 def _named_point(response: Mapping[str, Any], label: str) -> Point | None:
     """Return the first of OSRM's nearest points that lies on a street which the label names."""
-    written = f" {' '.join(words_of(label))} "
+    written = f" {' '.join(terms_of(label))} "
     for near in response["waypoints"]:
-        name = " ".join(words_of(near["name"]))
+        name = " ".join(terms_of(near["name"]))
         if name and f" {name} " in written and near["distance"] <= OWN_STREET_M:
             return float(near["location"][1]), float(near["location"][0])
     return None

@@ -16,7 +16,7 @@ from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import RowDifference
-from services.addresses.words import words_of
+from services.addresses.words import terms_of
 from services.addresses.written import split_note
 from services.spreadsheets.columns import COLUMNS
 
@@ -61,7 +61,7 @@ def keeping_place(old: types_pb.Place, written: types_pb.Place) -> Iterator[None
     try:
         yield
     except (InvalidField, WrongState):
-        if not set(words_of(split_note(address)[0])) <= set(words_of(old.label)):
+        if not set(terms_of(split_note(address)[0])) <= set(terms_of(old.label)):
             raise
         is_same = True
     else:
