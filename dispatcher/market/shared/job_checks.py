@@ -32,8 +32,10 @@ from dispatcher.market.job_model.stops import (
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.roads import check_streets
 from dispatcher.market.travel.speeds import pace_of, travel_of
+from dispatcher.market.travel.vehicles import check_carried
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
 # Treat a requested pickup time up to this far in the past as "now".
@@ -119,6 +121,14 @@ def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
 # --- Which jobs the market accepts
 
 
+def goods_of(state: MarketState, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods:
+    """Return what a delivery carries: by its order, its client or the policy."""
+    profile, policy = state.profiles.get(client_id), state.policy
+    goods = spec.goods or (profile and profile.goods) or policy.jobs.goods
+    has_tours = policy.matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
+    return types_pb.GOODS_EXPRESS if goods == types_pb.GOODS_PARCEL and not has_tours else goods
+
+
 def check_job(
     state: MarketState,
     job: job_pb.Job,
@@ -146,8 +156,11 @@ def check_job(
         _check_intake(state, job, before, now_us)
     _check_windows(state, job, before, now_us, is_quoted=is_quoted)
     _check_content(job)
-    if job.stops[1:LAST]:
+    between, load = job.stops[1:LAST], job.stops[FIRST].loaded
+    if between:
         check_loads(job)
+    if between or job.vehicle_types or load.weight_grams or load.persons + load.parcels > 1:
+        check_carried(state, job, before)
     if takes_cash(job):
         check_cash(state.policy if before is None else state.policy_of(before), job)
     if not by_operator:

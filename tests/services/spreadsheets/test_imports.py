@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from datetime import datetime, timedelta
 from itertools import count, product
 
 import grpc
@@ -11,11 +12,14 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.core.redaction.people import Erased
+from dispatcher.core.redaction.texts import remove_texts
 from dispatcher.market import queries
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import ordered
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1.courier_service_pb2 import GoOnlineRequest
 from gig.v1.job_pb2 import Job
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.types_pb2 import GOODS_EXPRESS
@@ -27,7 +31,7 @@ from tests.support.addresses import ALDOSA, beside, index_of, write_villages
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
-NEW, PLACED, ALREADY, ERROR = pb.ImportStatus.values()[1:]
+NEW, PLACED, ALREADY, ERROR = pb.ImportStatus.values()[1:5]
 HEADER = ["Reference", "Adresse", "Pickup", "Phone"]
 SHOP, HOUSE, OTHER = "42.5, 1.5", "Carrer Major 7", "Carrer Major 5, Bixes"
 _numbers = count()
@@ -142,10 +146,87 @@ async def test_a_repeated_request_gets_the_same_response(market, shop) -> None:
     assert await send(market, shop, content, request_id="once") == await send(market, shop, content, request_id="once")
 
 
-async def test_an_old_reference_with_another_address_is_an_error_and_not_skipped(market, shop) -> None:
+async def test_the_reference_of_an_ended_job_with_another_address_is_an_error(market, shop) -> None:
     (first,) = await send(market, shop, as_csv([HEADER, ["A", HOUSE, SHOP]]))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
     (second,) = await send(market, shop, as_csv([HEADER, ["A", OTHER, SHOP]]))
     assert (second.error.reason, f"job {first.number}," in second.error.message) == ("REFERENCE_USED", True)
+
+
+def day(market: HandMarket, ahead: int = 0) -> str:
+    now = datetime.fromtimestamp(market.clock.now() / 1e6, queries.time_zone(market.host.served.market))
+    return str(now.date() + timedelta(ahead))
+
+
+@pytest.mark.parametrize("by", ["", "olu"])
+@pytest.mark.parametrize(
+    ("column", "text", "fields"),
+    [
+        ("Address", OTHER, ["address"]),
+        ("Address", f"{HOUSE}, Apt 3", ["notes"]),
+        ("Name", "Eve", ["contact"]),
+        ("Name", "", ["contact"]),
+        ("Cash", "0", ["cash"]),
+        ("Weight", "3 kg", ["weight"]),
+        ("Proof", "photo", ["proof"]),
+        ("Window", "15:00-17:00", ["pickup_after", "deliver_after", "deliver_before"]),
+    ],
+)
+async def test_a_corrected_row_changes_only_its_columns_and_only_on_request(
+    market, shop, by, column, text, fields
+) -> None:
+    named = {"Reference": "A", "Address": HOUSE, "Date": day(market, 1)}
+    whole = named | {"Pickup": SHOP, "Name": "Ann", "Cash": "30", "Parcels": "2", "Window": "14:00-16:00"}
+
+    async def sent(cells: dict[str, str], **more: object) -> pb.ImportedRow:
+        return (await send(market, shop, as_csv([[*cells], [*cells.values()]]), by, **more))[0]
+
+    assert statuses([await sent(whole), await sent(whole), await sent(named)]) == [PLACED, ALREADY, ALREADY]
+    for more in {}, {"apply_changes": True, "preview": True}, {"apply_changes": True, "kept_rows": [2]}:
+        shown = await sent(named | {column: text}, **more)
+        assert (shown.status, [one.field for one in shown.differences]) == (pb.IMPORT_STATUS_DIFFERS, fields), shown
+    for _ in range(2):
+        done = await sent(named | {column: text}, apply_changes=True, request_id=shop)
+        assert (done.status, done.fare) == (pb.IMPORT_STATUS_CHANGED, shown.fare), done
+    assert (await sent(whole | {column: text})).status == ALREADY
+
+
+async def test_a_shops_correction_asks_the_courier_and_an_operators_applies_at_once(market, shop) -> None:
+    (first,) = await send(market, shop, as_csv([HEADER, ["A", HOUSE, SHOP]]))
+    online = {"profile": {"vehicle_type": "VEHICLE_TYPE_CAR"}, "position": first.spec.pickup.position}
+    await market.couriers.GoOnline(GoOnlineRequest(request_id=shop, courier_id="bo", online=online))
+    assigned = await market.operations.Intervene(
+        operations_pb.InterveneRequest(
+            request_id=shop,
+            operator_id="olu",
+            reason="By phone",
+            kind="INTERVENTION_KIND_ASSIGN_JOB",
+            job_ids=[first.job_id],
+            assignment={"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "By phone"},
+        )
+    )
+    assert queries.job(market.host.served.market, first.job_id).courier_id == "bo", str(assigned)
+    for by, status in ("", pb.IMPORT_STATUS_CHANGE_ASKED), ("olu", pb.IMPORT_STATUS_CHANGED), ("", ALREADY):
+        (row,) = await send(market, shop, as_csv([HEADER, ["A", OTHER, SHOP]]), by, apply_changes=True)
+        assert row.status == status, row
+
+
+async def test_a_correction_that_no_vehicle_can_carry_is_an_error_with_its_difference(market, shop) -> None:
+    for parcels in 2, 99:
+        (row,) = await send(market, shop, as_csv([[*HEADER, "Colis"], ["A", HOUSE, SHOP, "", parcels]]))
+    assert (row.error.reason, row.error.heading) == ("LOAD_TOO_LARGE", "Colis")
+    assert row.differences == [pb.RowDifference(field="parcels", old="2", new="99")]
+
+
+@pytest.mark.parametrize("reference", ["A", ""])
+async def test_todays_date_makes_no_second_job_while_the_undated_one_is_open(market, shop, reference) -> None:
+    header, undated = [*HEADER, "Date"], [reference, HOUSE, SHOP, ""]
+    dated = [*undated, day(market)]
+    (first,) = await send(market, shop, as_csv([header, undated]))
+    assert statuses(await send(market, shop, as_csv([header, dated]))) == [ALREADY]
+    assert statuses(await send(market, shop, as_csv([header, undated, dated]), preview=True)) == [ALREADY, NEW]
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    assert statuses(await send(market, shop, as_csv([header, dated]))) == [PLACED]
 
 
 async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_it(market, shop) -> None:
@@ -157,6 +238,41 @@ async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_
     assert statuses(await send(market, shop, content, preview=True)) == [NEW] * 51 + [ERROR]
     *others, last = await send(market, shop, content)
     assert (statuses(others), last.error.reason) == ([PLACED] * 51, "TOO_MANY_OPEN_JOBS")
+
+
+async def test_a_hidden_row_is_listed_and_not_placed(market, shop) -> None:
+    content = as_xlsx([HEADER, *[["A", HOUSE, SHOP]] * 2], lambda sheet: sheet.row_dimensions.group(2, hidden=True))
+    assert statuses(await send(market, shop, content)) == [pb.IMPORT_STATUS_SKIPPED, PLACED]
+
+
+async def test_an_import_remembers_the_chosen_columns_for_its_client_until_an_erasure(market, shop) -> None:
+    header = ["Where", "Pickup", "Due", "Cash", "Poids", "Goods"]
+    first, second = (as_csv([header, [to, SHOP, "4$50", "yes", "2,5", "Express"]]) for to in (HOUSE, OTHER))
+    columns = [{"heading": "where", "column": "address"}, {"heading": "Due", "column": "cash"}]
+    assert statuses(await send(market, shop, first, columns=columns, preview=True)) == [NEW]
+    with pytest.raises(grpc.aio.AioRpcError, match="name a column"):
+        await send(market, shop, first)
+    await send(market, shop, first, columns=columns)
+    assert statuses(await send(market, f"{shop}-b", second, preview=True)) == [ERROR]
+    (row,) = await send(market, shop, second, columns=columns[1:])
+    assert (row.spec.collect_minor_units, row.spec.load.weight_grams, row.spec.goods) == (450, 2500, GOODS_EXPRESS)
+    (profile,) = [one for event in await market.log() if (one := event.profile_set.profile).person_id == shop]
+    remove_texts(profile, Erased(shop, "pseudonym", frozenset()))
+    assert not profile.columns
+
+
+async def test_only_the_file_of_an_operator_names_clients(market, shop) -> None:
+    other = f"{shop}-b"
+    async with AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as operator:
+        await operator.call(SetProfileRequest(person_id=other, display_name="Old Mill", place=place_at(ALDOSA)))
+    header = ["Client", *HEADER]
+    rows = [["old mill", "A", HOUSE], ["", "A", HOUSE, SHOP], ["Nobody", "B", HOUSE, SHOP]]
+    done = await send(market, shop, as_csv([header, *rows]), "olu")
+    assert [(row.status, row.client_id) for row in done] == [(PLACED, other), (PLACED, shop), (ERROR, "")]
+    assert statuses(await send(market, other, as_csv([HEADER, ["A", HOUSE]]))) == [ALREADY]
+    columns = [{"heading": "Client", "column": "client"}]
+    await send(market, shop, as_csv([header, [other, "C", HOUSE, SHOP]]), columns=columns)
+    assert (len(await placed(market, shop)), len(await placed(market, other))) == (2, 1)
 
 
 async def test_a_client_cannot_import_for_another(market, shop) -> None:
@@ -196,9 +312,16 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert "2 orders: 1 placed, 1 not placed. Unknown columns, not imported: colour Row 3: address: match" in output
     file.write_bytes(as_csv([["address"], ["Mill Road 99"]]))
     assert 'approximate Row 2: the map lacks the house "Mill Road 99"' in (await gig("import", str(file)))[1]
+    file.write_bytes(as_csv([["address", "Due"], [HOUSE, "4,5"]]))
+    assert "$4.50" in (await gig("import", str(file), "--preview", "--column", "Due=cash"))[1]
     file.write_bytes(b"colour\nred")
     code, output = await gig("import", str(file))
     assert (code, "orders.csv: has no orders" in output) == (2, True)
     file.write_bytes(as_csv([["address"], [HOUSE], [OTHER]]))
     code, output = await gig("import", str(file))
     assert (code, output.endswith("2 orders: 1 placed, 1 already imported.")) == (0, True)
+    for cash in 30, 5:
+        file.write_bytes(as_csv([["reference", "address", "cash"], ["A", HOUSE, cash]]))
+        _, output = await gig("import", str(file))
+    assert 'cash: "$30.00" in the job, "$5.00" in the file' in output
+    assert "1 order: 1 changed." in (await gig("import", str(file), "--apply-changes"))[1]

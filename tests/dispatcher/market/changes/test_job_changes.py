@@ -10,6 +10,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.explain.decisions import explain
@@ -24,7 +25,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 from matching.solve.round import solve
-from tests.support.kit import HERE, THERE, Bench, Phone, intervention, place_at, stop
+from tests.support.kit import HERE, THERE, Bench, Phone, place_at, stop
 from tests.support.logs import violations
 from tests.support.market.changes import (
     ACCEPT,
@@ -36,6 +37,7 @@ from tests.support.market.changes import (
     accept,
     answer,
     dropoff,
+    move_stop,
     quote,
     riding,
     state_of,
@@ -246,20 +248,14 @@ def test_a_change_that_comes_too_late_is_withdrawn() -> None:
 @pytest.mark.parametrize("end", ["completed", "operator"])
 def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
     bench = riding()
-    change = accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change
+    change = copied(accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change)
     if end == "completed":
         bench.progress("COMPLETED")
     else:
-        by = {"operator_id": "olu", "reason": "wrong house number"}
-        bench.do(
-            intervention(
-                "change_stop",
-                "job",
-                change={"stop_id": DROPOFF_ID, "place": place_at(NEXT_DOOR), "accept_late": True},
-                **by,
-            )
-        )
-    assert state_of(bench.job()) == "WITHDRAWN"
+        move_stop(bench, DROPOFF_ID, place_at(NEXT_DOOR), accept_late=True)
+    answered = [event.change_answered.change for event in bench.log if event.HasField("change_answered")]
+    ended = answered[0] if end == "operator" else bench.job().change
+    assert (ended.change_id, ended.state) == (change.change_id, job_pb2.JOB_CHANGE_STATE_WITHDRAWN)
     with pytest.raises(DispatchError):
         answer(bench, change)
 
