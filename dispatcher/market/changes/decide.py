@@ -211,7 +211,9 @@ def _edited(
     edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
     if change.by_operator:
         limit_prices(job, edit.job, keeps_fare=change.waive_higher_fare)
-    plan = plan_after(state, edit.job, shown, now_us, anew=not edit.is_minor and points_of(job) != points_of(edit.job))
+    plan = plan_after(
+        state, edit.job, shown, now_us, reorder=not edit.is_minor and points_of(job) != points_of(edit.job)
+    )
     keep_promise(state, edit, plan, now_us)
     return edit, plan
 

@@ -315,16 +315,16 @@ def released_if_postponed(state: MarketState, job: job_pb.Job, pickup: job_pb.Jo
 
 
 def plan_after(
-    state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int, *, anew: bool = False
+    state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int, *, reorder: bool = False
 ) -> Plan | None:
-    """Return the plan of the job's courier after a change, or None without one. ``anew``: see ``changed_plan``."""
+    """Return the plan of the job's courier after a change, or None without one. ``reorder``: see ``changed_plan``."""
     if changed.state not in lifecycle.HELD:
         return None
     asked = copied(changed)
     if deadline_us(asked) == NEVER:
         asked.ClearField("promise_time")  # the old promise does not limit the new trip
     moved = state.position_delta(changed.courier_id, seen)
-    return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us, anew=anew)
+    return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us, reorder=reorder)
 
 
 def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> None:

@@ -25,14 +25,14 @@ Broken = tuple[str, str]
 
 
 def changed_plan(
-    state: MarketState, before: job_pb.Job, job: job_pb.Job, moved: PositionDelta, now_us: int, *, anew: bool = False
+    state: MarketState, before: job_pb.Job, job: job_pb.Job, moved: PositionDelta, now_us: int, *, reorder: bool = False
 ) -> Plan:
     """Return the best plan of the courier who holds a job, with the violations that a change causes or worsens.
 
     ``before``, ``job``: the job without and with the change. Stops keep their order if that breaks nothing. Otherwise
     the stops of the job can come earlier or later between those of other jobs, which never change places with each
     other. The job's own promises are broken last, so its client sees the violations that the change causes to others.
-    ``anew``: look for a faster order even if the present one breaks nothing, because the job has other places.
+    ``reorder``: look for a faster order even if the present one breaks nothing, because the job has other places.
     """
     courier = state.couriers[job.courier_id]
     stops = [key_of(stop) for stop in courier.plan]
@@ -43,7 +43,7 @@ def changed_plan(
     usual = _usual_order(courier, job.job_id, len(others), len(own))
     problem = PlanProblem.holding(state, job, [*others, *own], moved, now_us)
     judge = partial(_worse, before=known)
-    if anew and others:
+    if reorder and others:
         first = stop_of(job if stops[0].job_id == job.job_id else state.jobs[stops[0].job_id], stops[0].stop_id)
         # A courier who is at a stop serves it first.
         free = tried[tried[:, 0] == usual[0]] if first.HasField("arrive_time") else tried

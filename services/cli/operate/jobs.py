@@ -356,7 +356,7 @@ def change_stop(
     fare, pay = (
         money.text(one.total.minor_units, one.total.currency_code) for one in (change.after.fare, change.after.pay)
     )
-    typer.echo("\n".join([f"{job.job_id}: fare {fare}, pay {pay}", *change.obstacles, *change.delays]))
+    print(f"{job.job_id}: fare {fare}, pay {pay}", *change.obstacles, *change.delays, sep="\n")
 
 
 @job_app.command()
