@@ -169,6 +169,7 @@ class Twin:
             **dict.fromkeys((f"{role}_id", "person_id", "reporter_id", "rater_id"), PEOPLE[role]),
             **self._latest,
             "spec": self._order(),
+            **({"spec": None} if path.endswith("QuoteChange") else {}),  # it excludes the pickup
             "kind": "JOB_KIND_DELIVERY",
             "pickup": {"place": place} if path.endswith("QuoteChange") else place.position,
             "ready_time": self._in(random.choice([0, 60])),

@@ -108,15 +108,12 @@ class ChangeRules(Model):
             return bool(move_stop(self.bench, stop_id, place, job_id, accept_late=accept_late))
         return False
 
-    @rule(which=st.integers(0, 5), what=st.sampled_from(["contact", "load", "later", "fewer stops"]))
-    def operator_edits_order(self, which, what):
+    def operator_edits_order(self, job: job_pb2.Job, what: str) -> None:
         """An edit applies at once, and a courier who keeps the job gets no less."""
-        if not (jobs := self._jobs()):
-            return
-        before = copied(jobs[which % len(jobs)])
+        before = copied(job)
         wanted = order_of(before)
-        if what == "contact":
-            wanted.content.dropoff.contact_name += "x"
+        if what == "items":
+            wanted.content.items.add(title="Bread")
         elif what == "load":
             wanted.load.parcels += 1
         elif what == "later":

@@ -210,6 +210,8 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
         ]
         if isinstance(chosen := chance.choice(interventions), Command):
             self._try(chosen)
+        elif chance.random() < 0.6:
+            self.operator_edits_order(job, chance.choice(["items", "load", "later", "fewer stops"]))
         else:
             self.operator_moves(job.job_id, stop_id, chosen)
 
