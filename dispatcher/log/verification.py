@@ -169,7 +169,7 @@ class LogChecker:
                 sharing = body.policy.matching.sharing
                 limit = sharing.jobs_per_courier if sharing.under_way else sharing.jobs_per_offer
                 self.most_jobs = max(limit, 1)
-            case events_pb.JobPlaced() if body.job.goods == types_pb.GOODS_PARCEL:
+            case events_pb.JobPlaced() | events_pb.StopChanged() if body.job.goods == types_pb.GOODS_PARCEL:
                 self.parcels.add(body.job.job_id)
             case events_pb.StandingChanged():
                 change = body.change
