@@ -188,7 +188,7 @@ export function changeCard({ number, change }, hasAnswers) {
     gettext("The client wants to change job #{number}", { number }),
     expireTime,
     change.releasesCourier ? "" : moneyOf(after.pay.total),
-    change.releasesCourier && el("p", { class: "notice warn" }, gettext("If you accept, the job leaves your route.")),
+    change.releasesCourier && el("p", { class: "notice warn" }, gettext("If you accept, you give up the job unpaid.")),
     ...(hasAnswers ? answersInCard(change) : []),
     factList([
       [gettext("New trip"), trip(after)],
