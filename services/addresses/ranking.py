@@ -51,6 +51,8 @@ TYPO_LETTERS, CLEAR_TYPO_LETTERS = 3, 5
 SAME_PLACE_M = 100.0
 # A door can be this far from the middle of its street.
 SAME_STREET_M = 1500.0
+# The most houses of a written range that count as one building. "3-120" is more likely flat 3 of house 120.
+RANGE_HOUSES = 6
 # The limit of Place.label.
 MAX_LABEL = 200
 
@@ -185,14 +187,17 @@ def _match(text: str, candidate: Candidate, country: str) -> Match:
     number = house_number_in(text, left, candidate.house_number) if has_houses else ""
     for term in terms_of(number):
         left.remove(term)
-    differences += [_omission(term, is_house=candidate.kind == HOUSE) for term in omitted]
+    differences += [_omission(term, name, is_house=candidate.kind == HOUSE) for term in omitted]
+    # "42 West 10th Street" has the terms of "10 West 42nd Street". But no house number stands inside a name.
+    if digits_of(joined(name)) and number not in name and number in [one for one in typed if one not in left][1:-1]:
+        differences.append((OTHER_NUMBER, False))
     if candidate.kind == STREET:
         candidate = replace(candidate, house_number=number)
     elif houses_of(number)[0] not in houses_of(candidate.house_number):
         differences.append((OTHER_NUMBER if number else OMITTED_WORD, False))
     elif terms_of(number) != terms_of(candidate.house_number):
         candidate = replace(candidate, house_number=number)
-        differences.append((IN_RANGE, True))
+        differences.append((IN_RANGE, len(houses_of(number)) <= RANGE_HOUSES))
     names_door = bool(number) and all(is_minor for _, is_minor in differences)
     left, around = _explain_surroundings(left, candidate, country, typed[-1:])
     differences += around
@@ -222,8 +227,10 @@ def _compounded(terms: list[str], others: list[str]) -> list[str]:
     return terms
 
 
-def _omission(term: str, *, is_house: bool) -> tuple[float, bool]:
+def _omission(term: str, name: list[str], *, is_house: bool) -> tuple[float, bool]:
     """Return the cost of leaving out a term of a name, and whether a clear match allows it."""
+    if not set(name) - FILLERS - STREET_TYPES:  # such as Avenue D or Court Road
+        return OMITTED_WORD, False
     if term in FILLERS:
         return FILLER, True
     return (OMITTED_TYPE, is_house) if term in STREET_TYPES and len(term) > 1 else (OMITTED_WORD, False)
