@@ -31,8 +31,8 @@ _NOTE = re.compile(
         | eg|dg|rdc|(?:erd|dach)geschoss|(?:hoch)?parterre|souterrain|rez.de.chauss[ée]e|baixos|basement
         | (?:im\ )?(?:hinter|vorder|garten|seiten|rück)(?:haus|hof|flügel|eingang|gebäude)
         | (?:{_SIDE}|og|ug|hh|rear|upstairs|downstairs|(?:back|side|front)\ (?:door|entrance)){_PART_ENDS}
-        | (?:(?:door\ |digi)?code|interphone|buzzer):?\ \w+
-        | (?:c/o|attn|z\.\ ?hd|bitte|please|klingeln?|sonner|(?<=\W)(?:bei|chez))\b[^,;()\d]+{_PART_ENDS}
+        | (?P<bell>(?:door\ |digi)?code|interphone|buzzer):?\ \w+
+        | (?P<request>c/o|attn|z\.\ ?hd|bitte|please|klingeln?|sonner|(?<=\W)(?:bei|chez))\b[^,;()\d]+{_PART_ENDS}
     )(?!\w)\.?""",
     re.IGNORECASE | re.VERBOSE,
 )
@@ -53,6 +53,16 @@ def split_note(text: str) -> tuple[str, str]:
             notes.append(found[0].strip())
     address = ", ".join(part.strip(" -/") for part in re.split(r"[,;()]", address + text[end:]) if terms_of(part))
     return (address, ", ".join(notes)) if address and notes else (text, "")
+
+
+def names_flat(note: str) -> bool:
+    """Return whether a note is only a flat, a floor or a part of a building, and not a code or a request."""
+    return any(found[0] == note and not found.lastgroup for found in _NOTE.finditer(f"1, {note}"))
+
+
+def has_note(instructions: str, note: str) -> bool:
+    """Return whether instructions say a note in whole words: "Apt 31" does not say "Apt 3"."""
+    return not note or bool(re.search(rf"(?<!\w){re.escape(note)}(?!\w)", instructions))
 
 
 def house_number_in(text: str, terms: Sequence[str], expected: str) -> str:

@@ -220,7 +220,8 @@ def _length(window: tuple[time, time]) -> timedelta:
 
 def windows(text: str) -> set[tuple[time, time]]:
     """Return the start and end of "14:00-16:00", "de 14h à 16h", "6-8pm" or "22:00-01:00"."""
-    if not (found := _WINDOW.fullmatch(text)):
+    # In "12am-2pm", the writer may mean noon.
+    if not (found := _WINDOW.fullmatch(text)) or re.search(r"\b12[\d:. ]*a\.?m.*p", text):
         return set()
     first, last = filter(None, found.groups())
     has_halves = bool(re.search(r"[ap]\.?m", text))

@@ -17,7 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import RowDifference
 from services.addresses.words import terms_of
-from services.addresses.written import split_note
+from services.addresses.written import has_note, house_number_in, names_flat, split_note
 from services.spreadsheets.columns import COLUMNS
 
 # A spreadsheet may round a position by this much (m).
@@ -35,9 +35,11 @@ def corrected(
     if micros(written.pickup_after) <= now_us:
         written.ClearField("pickup_after")
     details, notes = written.content.dropoff, old.content.dropoff.instructions
-    if "address" in columns and "notes" not in columns and details.instructions not in notes:
-        # The address names a flat or a floor that the courier does not know yet.
-        details.instructions, columns = ", ".join(filter(None, (details.instructions, notes))), [*columns, "notes"]
+    if "address" in columns and "notes" not in columns and not has_note(notes, details.instructions):
+        # The address names a flat or a floor that the courier does not know yet. It replaces the earlier one.
+        parts = details.instructions.split(", ")
+        parts += [one for one in notes.split(", ") if one and not (names_flat(one) and any(map(names_flat, parts)))]
+        details.instructions, columns = ", ".join(dict.fromkeys(parts)), [*columns, "notes"]
     for key in _compared(old, written, columns, now_us):
         path = COLUMNS[key].field
         if old.kind == types_pb.JOB_KIND_RIDE:
@@ -61,7 +63,9 @@ def keeping_place(old: types_pb.Place, written: types_pb.Place) -> Iterator[None
     try:
         yield
     except (InvalidField, WrongState):
-        if not set(terms_of(split_note(address)[0])) <= set(terms_of(old.label)):
+        texts = [split_note(text)[0] for text in (address, old.label)]
+        house, old_house = (terms_of(house_number_in(text, terms_of(text), "")) for text in texts)
+        if set() < set(house) < set(old_house) or not set(terms_of(texts[0])) <= set(terms_of(old.label)):
             raise
         is_same = True
     else:

@@ -295,14 +295,16 @@ def _times(cells: Cells, setting: Setting) -> dict[str, int]:
     dated = next((key for key, moment in moments.items() if moment.day), "date")
     if day < today:
         raise InvalidField(dated, "must not be in the past", "PAST_SCHEDULE")
-    start = datetime.combine(day, time())
+    start, end = datetime.combine(day, time()), moments.get("deliver_before", Moment(None, None))
     for key, moment in moments.items():
         if key != "date" and moment.clock is not None:
-            local = datetime.combine(moment.day or start.date(), moment.clock)
+            local = datetime.combine(moment.day or max(day, start.date()), moment.clock)
             if local.year > today.year + 1:
                 raise InvalidField(key if moment.day else dated, "is too far in the future", "BEYOND_HORIZON")
             is_end, next_day = key.endswith("before"), local + timedelta(days=1)
-            if not moment.day and (next_day - start <= read.NIGHT or (is_end and moment.clock == time())):
+            # A window that is still open at the pickup is not tomorrow's.
+            is_open = not (is_end or end.day) and end.clock and not time() < end.clock <= start.time()
+            if not (moment.day or is_open) and (next_day - start <= read.NIGHT or (is_end and moment.clock == time())):
                 local = next_day
             start = start if is_end else local.replace(tzinfo=None)
             times[key] = _instant(key if key in cells else "window", local, zone)

@@ -85,3 +85,8 @@ def travel(market: Market) -> TravelTime:
 def forecast(market: Market, request: oversight_pb.GetForecastRequest, now_us: int) -> oversight_pb.GetForecastResponse:
     """Return the jobs and couriers of the next week. Raises NotFound for an unknown area."""
     return week_ahead(market.state, request, now_us)
+
+
+def goods_of(market: Market, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods:
+    """Return the goods of a delivery in this market. Without tours, a parcel travels as express."""
+    return checks.goods_of(market.state, client_id, spec)

@@ -28,7 +28,7 @@ from gig.v1 import job_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.addresses.ranking import MAX_LABEL, Match, Source, clear_match, ranked
 from services.addresses.recipients import Recipients
-from services.addresses.written import split_note
+from services.addresses.written import has_note, split_note
 from services.calls.call import Call
 from services.calls.caller import CLIENT, OPERATOR
 from services.worker.host.idempotency import identity_of
@@ -200,7 +200,7 @@ class Addresses:
 
 def add_notes(details: job_pb.StopDetails, *notes: str) -> None:
     """Add what is left over of an address to the instructions for the courier, unless they already say it."""
-    if new := [note for note in notes if note not in details.instructions]:
+    if new := [note for note in notes if not has_note(details.instructions, note)]:
         details.instructions = ", ".join(filter(None, [details.instructions, *new]))[:MAX_INSTRUCTIONS]
 
 

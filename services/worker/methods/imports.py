@@ -252,6 +252,8 @@ class Import:
         await self._describe_job(row, order, _when_placed(job, setting), order_of(job))
         async with self.placing:
             job = queries.jobs(self.served.market).get(job.job_id, job)  # it may have changed during the search
+            if row.spec.goods and row.spec.goods != job.goods:
+                row.spec.goods = queries.goods_of(self.served.market, row.client_id, row.spec)
             spec, differences = corrected(order_of(job), row.spec, columns, setting.now_us)
             has_ended = job.state in lifecycle.TERMINAL
             # Retention removes the texts of ended jobs.

@@ -100,6 +100,7 @@ def test_an_amount_by_hand_has_its_value_or_is_refused(text, cents) -> None:
         "entre 6h et 8h": (6, 8),
         "18-24": (18, 0),
         "7-12": (7, 12),
+        "12am-2pm": None,
         **dict.fromkeys(["2-4", "6-8", "5:30-7:30", "16:00-14:00", "10-12am", "14-14", "8-10-12", "13am-2pm"]),
     }.items(),
 )

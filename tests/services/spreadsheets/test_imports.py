@@ -325,3 +325,8 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
         _, output = await gig("import", str(file))
     assert 'cash: "$30.00" in the job, "$5.00" in the file' in output
     assert "1 order: 1 changed." in (await gig("import", str(file), "--apply-changes"))[1]
+
+
+async def test_a_parcel_that_travels_as_express_is_no_difference(market, shop) -> None:
+    content = as_csv([["Reference", "Address", "Pickup", "Goods"], ["A", HOUSE, SHOP, "parcel"]])
+    assert statuses(await send(market, shop, content) + await send(market, shop, content)) == [PLACED, ALREADY]
