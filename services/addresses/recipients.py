@@ -51,7 +51,10 @@ class Recipients:
         return match
 
     def recall(self, text: str, contact_name: str, matches: Sequence[Match]) -> Match | None:
-        """Return the one place that a text has meant before: for this recipient, or else as the label of a stop."""
+        """Return the one place that a text has meant before: for this recipient, or else as the label of a stop.
+
+        The import page adds the text in brackets to the label of a place that the user has chosen for it.
+        """
         name = terms_of(contact_name)
         known = [
             self.pinned(match)
@@ -59,10 +62,10 @@ class Recipients:
             if name and match.fits
             if any(terms_of(stop.details.contact_name) == name for stop in self.stops_at(match.candidate))
         ] or [
-            Match(Candidate(PLACE, [text], "", "", "", point_of(stop.place.position)), 0.0, fits=True)
+            Match(Candidate(PLACE, [stop.place.label], "", "", "", point_of(stop.place.position)), 0.0, fits=True)
             for stop in self._stops.values()
-            if stop.place.label.casefold() == text.casefold() and not stop.place.approximate
-            if terms_of(stop.details.contact_name) in (name, [])
+            if stop.place.label.casefold() == text.casefold() or (name and stop.place.label.endswith(f" ({text})"))
+            if terms_of(stop.details.contact_name) in (name, []) and not stop.place.approximate
         ]
         return known[0] if known and all(known[0].metres_to(one) <= SAME_STREET_M for one in known) else None
 

@@ -117,7 +117,11 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
 
 def _order(sheet: Sheet, number: int, places: Mapping[str, int], names: Mapping[int, str]) -> Order:
     row = sheet.rows[number]
-    cells = {key: row[column] for key, column in places.items() if column in row}
+    cells = {
+        key: row[column]
+        for key, column in places.items()
+        if column in row and not (key in ("phone", "weight", "window", *_TIMES) and tidy(row[column].text) == "-")
+    }
     order = Order(number, {key: _text(key, cell, names[places[key]]) for key, cell in cells.items()})
     if number in sheet.hidden_rows:
         return replace(order, error=InvalidField("", "the row is hidden"), is_hidden=True)

@@ -74,6 +74,8 @@ class Import:
     _columns: frozenset[str] = frozenset()
     _in_file: frozenset[tuple[str, object]] = frozenset()
     _recipients: dict[str, Recipients] = field(default_factory=dict)
+    # In a preview, the open jobs that an edited row can repeat, because no reference identifies them.
+    _unmatched: list[job_pb.Job] = field(default_factory=list)
 
     async def response(self) -> pb.ImportJobsResponse:
         """Check or place a page of rows. Raises InvalidField for the whole file, and MarketUnavailable."""
@@ -84,6 +86,7 @@ class Import:
         named = await asyncio.to_thread(identities, listed.orders, setting)
         clients = (order.cells.get("client", request.client_id) for order in listed.orders)
         self._columns, self._in_file = frozenset(listed.headings), frozenset(zip(clients, named, strict=True))
+        self._unmatched = await served.read(self._unmatched_jobs) if request.preview else []
         response = pb.ImportJobsResponse(total_rows=len(listed.orders), ignored_columns=listed.ignored)
         for key, heading in listed.headings.items():
             response.columns.add(heading=heading, column=key)
@@ -124,6 +127,16 @@ class Import:
     def _setting(self, market: Market) -> Setting:
         return Setting(queries.time_zone(market), queries.policy(market).currency_code, self.served.clock.now())
 
+    def _unmatched_jobs(self, market: Market) -> list[job_pb.Job]:
+        """Return the open jobs of the request's client that have neither a reference nor a row in the file."""
+        ids = {market.derived_id("import", client, *one) for client, one in self._in_file if isinstance(one, tuple)}
+        return [
+            job
+            for job in queries.jobs(market).values()
+            if job.client_id == self.call.request.client_id and not job.reference and job.job_id not in ids
+            if job.number and job.state not in lifecycle.TERMINAL
+        ]
+
     async def _fill(
         self, row: pb.ImportedRow, order: Order, identity: tuple[str, ...] | InvalidField, setting: Setting
     ) -> None:
@@ -150,6 +163,7 @@ class Import:
         )
         if request.preview:
             _show(row, await self.served.read_with_routes(lambda now: self._previewed(now, command)))
+            row.similar_number = next((job.number for job in self._unmatched if _is_similar(row, job)), 0)
             row.status, self.new = pb.IMPORT_STATUS_NEW, self.new + (row.client_id == request.client_id)
             return
         async with self.placing:
@@ -254,6 +268,7 @@ class Import:
             job = queries.jobs(self.served.market).get(job.job_id, job)  # it may have changed during the search
             spec, differences = corrected(order_of(job), row.spec, columns, setting.now_us)
             has_ended = job.state in lifecycle.TERMINAL
+            row.was_edited = job.HasField("change")
             # Retention removes the texts of ended jobs.
             row.differences.extend(one for one in differences if one.old or not has_ended)
             row.spec.CopyFrom(order_of(job) if has_ended else spec)
@@ -285,6 +300,13 @@ class Import:
 def _when_placed(job: job_pb.Job, setting: Setting) -> Setting:
     """Return the setting in which the row of a job was first read, so that the same cells mean the same times."""
     return replace(setting, now_us=micros(job.place_time))
+
+
+def _is_similar(row: pb.ImportedRow, job: job_pb.Job) -> bool:
+    door, name = stops.dropoff_of(job), row.spec.content.dropoff.contact_name
+    return job.client_id == row.client_id and (
+        door.place.position == row.spec.dropoff.position or (bool(name) and door.details.contact_name == name)
+    )
 
 
 def _outcome(job: job_pb.Job) -> pb.ImportStatus:

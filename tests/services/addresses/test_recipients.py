@@ -71,6 +71,26 @@ async def test_a_choice_holds_for_the_same_recipient_and_is_suggested_first_for_
     assert (await imported(market, text, "Ida")).error.candidates[0] == chosen
 
 
+async def test_a_place_chosen_for_an_unknown_address_holds_only_for_the_same_recipient(market) -> None:
+    chosen = Place(position=DOOR, label="Mill Road 12, Aldosa (Xyzzy 3)")
+    await imported(market, "Xyzzy 3", "Pau", choices=[pb.PlaceChoice(row=2, dropoff=chosen)])
+    assert (await imported(market, "Xyzzy 3", "Pau")).spec.dropoff == chosen
+    for text, name in (("Xyzzy 3", "Ida"), ("Xyzzy 3", ""), ("Xyzzy", "Pau")):
+        assert (await imported(market, text, name)).HasField("error")
+
+
+async def test_a_preview_names_the_open_job_that_an_edited_row_without_a_reference_may_repeat(market) -> None:
+    async def similar(*rows: str, client_id: str = "shop", preview: bool = True) -> list[int]:
+        content = "\n".join(["Pickup,Address,Name", *(f"Hospital Vell,{row}" for row in rows)]).encode()
+        request = pb.ImportJobsRequest(request_id=uuid4().hex, client_id=client_id, content=content, preview=preview)
+        return [row.similar_number for row in (await market.jobs.ImportJobs(request)).rows]
+
+    await similar("Carrer Major 7,Pau", preview=False)
+    assert await similar("Carrer Major 7,Ida", "Carrer Major 10,Pau", "Carrer Major 10,") == [4, 4, 0]
+    assert await similar("Carrer Major 7,Ida", "Carrer Major 7,Pau") == [0, 0]
+    assert await similar("Carrer Major 7,Pau", client_id="rival") == [0]
+
+
 @pytest.mark.parametrize("cause", ["retention", "erasure"])
 async def test_retention_and_erasure_remove_recipients_and_pins(market, pool, cause) -> None:
     await market.pass_(86_400)

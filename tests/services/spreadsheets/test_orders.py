@@ -69,6 +69,11 @@ def test_each_row_has_its_own_identity_in_any_order_and_among_further_rows(rows,
     assert first < set(named(as_csv([["notes", "address"], *(row[::-1] for row in more)])))
 
 
+def test_a_dash_for_a_time_a_phone_or_a_weight_means_none() -> None:
+    rows = [["address", "phone", "kg", "window", "pickup by"], ["x", "-", "–", "—", "-"]]
+    assert read_orders(as_xlsx(rows)).orders[0].cells == {"address": "x"}
+
+
 def test_rows_with_the_same_reference_and_date_name_each_other() -> None:
     rows = [["ref", "address", "date"], ["A", "x", ""], ["A", "x", "2027-01-06"], ["a", "y", ""]]
     first, other_day, second = named(as_csv(rows))

@@ -160,9 +160,28 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     await visit.press("Change 1 order")
     await expect(page.get_by_role("row", name="Carrer Major 7")).to_contain_text("changed")
     assert {job.stops[-1].collect_minor_units for job in await visit.jobs("florist")} == {500, 0}
+    await page.set_input_files("input[type=file]", file)
+    await expect(page.get_by_role("row", name="edited after its import").get_by_role("checkbox")).not_to_be_checked()
     template = unquote((await page.locator("a[download]").get_attribute("href") or "").partition(",")[2])
     listed = read_orders(f"{template}A".encode())
     assert (len(listed.headings), listed.ignored) == (13, [])
+
+
+async def test_a_corrected_file_repeats_no_question_and_warns_of_a_second_job(visit: Visit) -> None:
+    async def send(*rows: str) -> None:
+        content = "\n".join(["Pickup,Where,Cash", *(f"Hospital Vell,{row}" for row in rows)]).encode()
+        await visit.page.set_input_files("[type=file]", {"name": "a.csv", "mimeType": "text/csv", "buffer": content})
+
+    await visit.sign_in("client", "chemist")
+    await visit.press("Import")
+    await send("Carrer Major 5,")
+    await visit.page.get_by_label("Where").select_option("address")
+    await visit.press("Carrer Major 5, AD100 Aldosa")
+    await send("Carrer Major 7,", "Carrer Major 5,2")
+    await visit.press("Place 2 orders")
+    await expect(visit.page.get_by_role("row", name="Carrer Major 5, AD100 Aldosa")).to_contain_text("placed as")
+    await send("Carrer Major 7,3")
+    await expect(visit.page.get_by_role("dialog")).to_contain_text("has the same address or recipient")
 
 
 async def test_a_shop_imports_addresses_that_the_map_lacks_and_the_courier_gets_their_text(visit: Visit) -> None:
@@ -219,6 +238,10 @@ async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_addre
         await visit.choose("Drop-off", typed, option)
         for label, value in zip(("Contact", "Phone", "Notes for the courier"), values, strict=True):
             await expect(visit.page.get_by_label(label, exact=True)).to_have_value(value)
+    await visit.page.get_by_label("Contact", exact=True).fill("Her neighbour")
+    await visit.choose("Drop-off", "major 10", "Eva Roca")
+    for label in ("Notes for the courier", "Phone"):
+        await expect(visit.page.get_by_label(label, exact=True)).to_have_value("")
 
 
 async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: Visit) -> None:

@@ -64,6 +64,8 @@ export class ColumnChoices {
       this.#fields.replaceChildren(...[...meanings.keys()].map((heading) => this.#field(heading)));
     for (const select of selects()) select.value = meanings.get(select.name);
     this.element.hidden = !meanings.size;
+    if (meanings.size && !columns.some(({ column }) => ["address", "latitude"].includes(column)))
+      this.element.open = true;
   }
 
   #field(heading) {

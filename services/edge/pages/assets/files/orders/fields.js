@@ -86,10 +86,14 @@ export class AddressField {
 
 /** Fill ``inputs`` with the ``details`` of the same names. Replace earlier suggestions, but nothing that was typed. */
 export function suggestDetails(inputs, details = {}) {
+  const isTyped = (input) => input?.value && input.value !== input.dataset.suggested;
+  // The phone and the flat of an earlier recipient are wrong for their neighbour.
+  const isOther =
+    isTyped(inputs.contactName) && details.contactName && details.contactName !== inputs.contactName.value;
   for (const name of ["contactName", "phone", "instructions"]) {
     const input = inputs[name];
-    if (!input || (input.value && input.value !== input.dataset.suggested)) continue;
-    input.value = details[name] ?? "";
+    if (!input || isTyped(input)) continue;
+    input.value = isOther ? "" : (details[name] ?? "");
     input.dataset.suggested = input.value;
   }
 }

@@ -51,6 +51,20 @@ const base64 = (file) =>
 const endOf = ({ error }) =>
   error?.reason.startsWith("ADDRESS_") ? { address: "dropoff", pickup: "pickup" }[error.column] : undefined;
 
+/** Return what identifies the question about a row's address, also after the row has moved in its file. */
+function questionOf(row) {
+  const { clientId, spec } = row;
+  const end = endOf(row);
+  return end && JSON.stringify([clientId, spec[end].address, spec.reference, spec.content?.dropoff?.contactName, end]);
+}
+
+/** Add the address of the file to a chosen place that says something else. The courier and later imports need it. */
+function withAddress(place, address) {
+  const wordsOf = (text = "") => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
+  if (wordsOf(address).every((word) => wordsOf(place.label).includes(word))) return place;
+  return { ...place, label: (place.label ? `${place.label} (${address})` : address).slice(0, 200) };
+}
+
 /** Create the line that compares an address of the file with its place, unless the table already says it all. */
 function matchLine({ field, text = "", found = "", approximate }) {
   if (!approximate && text === found) return null;
@@ -66,14 +80,27 @@ function matchLine({ field, text = "", found = "", approximate }) {
   );
 }
 
+/** Say why placing or applying a row may be a mistake. */
+function warningOf({ status, wasEdited, similarNumber: number }) {
+  if (number)
+    return gettext("Job #{number} has the same address or recipient. If this row replaces it, cancel that job.", {
+      number,
+    });
+  if (status === DIFFERS && wasEdited)
+    return gettext("This job was edited after its import. Tick the row if the file is right.");
+  return null;
+}
+
 class Import {
   // The file in Base64, the places that the viewer has chosen by row, and the rows of the latest response.
   #content = "";
   #choices = new Map();
   #rows = [];
   #checking = null;
-  // The numbers of the rows whose differences the viewer does not want.
-  #kept = new Set();
+  // The chosen places by question, for the next version of the file.
+  #chosen = new Map();
+  // By row, whether the viewer wants its differences.
+  #ticks = new Map();
   constructor(policy, clientId, onImported) {
     this.onImported = onImported;
     this.error = errorLine();
@@ -124,7 +151,7 @@ class Import {
       el(
         "span",
         { class: "quiet" },
-        gettext("One order in each row, with a column “Address”. No row is placed twice."),
+        gettext("One order in each row, with a column “Address”. No reference is placed twice."),
       ),
       picker,
     );
@@ -160,12 +187,14 @@ class Import {
     if (!file) return;
     const isUsable = file.size > 0 && file.size <= LARGEST_FILE;
     this.#content = isUsable ? await base64(file) : "";
+    this.#rows = [];
     this.#choices.clear();
-    this.#kept.clear();
+    this.#ticks.clear();
     this.columns.nextFile();
     this.fileName.textContent = file.name;
     this.target.classList.add("filled");
     await this.#check();
+    await this.#chooseAgain();
     if (!isUsable)
       this.error.textContent = gettext("The file is empty, or larger than 512 KiB. Copy the orders into a new one.");
   }
@@ -250,9 +279,26 @@ class Import {
 
   /** Use a place for a row whose address is not clear. */
   #choose(row, place) {
-    this.#choices.set(row.row, { ...this.#choices.get(row.row), row: row.row, [endOf(row)]: place });
+    this.#chosen.set(questionOf(row), withAddress(place, row.spec[endOf(row)].address));
+    this.#useChosen(row);
     this.result.focus();
     this.#check();
+  }
+
+  #useChosen(row) {
+    const place = this.#chosen.get(questionOf(row));
+    this.#choices.set(row.row, { ...this.#choices.get(row.row), row: row.row, [endOf(row)]: place });
+  }
+
+  /** Repeat the choices for an earlier version of the file, unless two rows have the same question. */
+  async #chooseAgain() {
+    const questions = this.#rows.map(questionOf);
+    const isKnown = (one) => this.#chosen.has(one) && questions.indexOf(one) === questions.lastIndexOf(one);
+    const rows = this.#rows.filter((row) => isKnown(questionOf(row)) && !this.#choices.get(row.row)?.[endOf(row)]);
+    if (!rows.length) return;
+    for (const row of rows) this.#useChosen(row);
+    await this.#check();
+    await this.#chooseAgain(); // the drop-off is asked after the pickup
   }
 
   #show(rows) {
@@ -283,7 +329,7 @@ class Import {
       table(
         "",
         heads,
-        [...new Set([...failed, ...rows.filter(({ differences }) => differences), ...rows])].map((row) =>
+        [...new Set([...failed, ...rows.filter((row) => row.differences || row.similarNumber), ...rows])].map((row) =>
           this.#cells(row),
         ),
       ),
@@ -292,8 +338,8 @@ class Import {
     this.#nameSubmit();
   }
 
-  #isToChange({ status, row }) {
-    return status === DIFFERS && !this.#kept.has(row);
+  #isToChange({ status, row, wasEdited }) {
+    return status === DIFFERS && (this.#ticks.get(row) ?? !wasEdited);
   }
 
   /** Say on the button what it places and changes, and what that costs. */
@@ -313,12 +359,11 @@ class Import {
   }
 
   /** Create the differences between a row and its job, with the choice to apply them. */
-  #changes({ row, status, number, differences = [] }) {
+  #changes({ row, status, number, wasEdited, differences = [] }) {
     const box = el("input", { type: "checkbox" });
-    box.checked = !this.#kept.has(row);
+    box.checked = this.#isToChange({ status, row, wasEdited });
     box.addEventListener("change", () => {
-      if (box.checked) this.#kept.delete(row);
-      else this.#kept.add(row);
+      this.#ticks.set(row, box.checked);
       this.#nameSubmit();
     });
     const choice = el("label", { class: "check" }, box, gettext("Change #{number}", { number }));
@@ -344,6 +389,7 @@ class Import {
       dropoff.position ? placeName(dropoff) : (dropoff.address ?? dropoff.label),
       ...[...(row.matches ?? [])].sort((one, other) => one.field.localeCompare(other.field)).map(matchLine),
       el("div", { class: "quiet" }, [contactName, phone].filter(Boolean).join(" · ")),
+      warningOf(row) && el("p", { class: "notice warn" }, warningOf(row)),
       error && this.#advice(row),
     );
     return [
@@ -364,10 +410,8 @@ class Import {
       endOf(row) &&
       new AddressField(gettext("Search another address for row {row}", { row: row.row }), () => {
         if (!search.place) return;
-        // The place may only be near the address, so the courier also gets the text of the file.
         const { position, label } = search.place;
-        const { address } = row.spec[endOf(row)];
-        this.#choose(row, { position, label: (label ? `${label} (${address})` : address).slice(0, 200) });
+        this.#choose(row, { position, label });
       });
     if (search) search.input.placeholder = gettext("A place nearby, or latitude and longitude");
     return el(
