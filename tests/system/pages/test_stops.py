@@ -140,7 +140,7 @@ async def test_each_choice_after_nobody_was_there_ends_the_job(
     else:
         await expect(row).to_contain_text(re.compile(f"#{trip.job.number}{DOOR_LABEL}.*failed"))
         await expect(stops.last).to_contain_text("Return not served")
-        await expect(screen.locator("#subject")).to_contain_text("calculated fare$5.57")
+        await expect(screen.locator("#subject")).to_contain_text("fare$5.00")  # without the undriven return
     await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
     assert (await trip.result()).outcome == outcome
 
