@@ -11,7 +11,6 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text
-from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.money.tariffs import saturated
 from gig.v1 import types_pb2 as types_pb
 
@@ -24,7 +23,12 @@ TRANSFERS = frozenset({SETTLEMENT, WRITE_OFF, NETTING, CASH_FARE, CASH_ON_DELIVE
 COURIER_CASH, CLIENT_CASH = types_pb.ACCOUNT_COURIER_CASH, types_pb.ACCOUNT_CLIENT_CASH
 PERSON_PAYS, PLATFORM_PAYS = types_pb.PAYMENT_DIRECTION_PERSON_PAYS, types_pb.PAYMENT_DIRECTION_PLATFORM_PAYS
 # The account against which an operator can net each account.
-NETS_AGAINST = {COURIER_CASH: COURIER, COURIER: COURIER_CASH, CLIENT_CASH: CLIENT, CLIENT: CLIENT_CASH}
+NETS_AGAINST = {
+    COURIER_CASH: types_pb.ACCOUNT_COURIER,
+    types_pb.ACCOUNT_COURIER: COURIER_CASH,
+    CLIENT_CASH: types_pb.ACCOUNT_CLIENT,
+    types_pb.ACCOUNT_CLIENT: CLIENT_CASH,
+}
 
 # By person and account; only balances that are not 0.
 OpenAccounts = dict[str, dict[types_pb.Account, types_pb.AccountBalance]]
