@@ -79,6 +79,8 @@ OTHERS = (
 VALUES = (*NUMBERS, *(json.dumps(text) for text in TEXTS), *OTHERS)
 # Messages that JSON writes as text.
 WRITTEN_AS_TEXT = (Timestamp.DESCRIPTOR.full_name, Duration.DESCRIPTOR.full_name)
+# In a path, it stands for the first message of a list.
+FIRST_ITEM = "[0]"
 INTEGERS = (
     FieldDescriptor.CPPTYPE_INT32,
     FieldDescriptor.CPPTYPE_INT64,
@@ -102,8 +104,8 @@ def places(descriptor: Descriptor, above: tuple[str, ...] = (), prefix: str = ""
         path, name = (*above, field.json_name), prefix + field.name
         yield Place(path, field, name)
         if field.message_type is not None and field.message_type.full_name not in WRITTEN_AS_TEXT:
-            assert not field.is_repeated, "body() writes no lists of messages"
-            yield from places(field.message_type, path, f"{name}.")
+            first = FIRST_ITEM if field.is_repeated else ""
+            yield from places(field.message_type, (*above, field.json_name + first), f"{name}{first}.")
 
 
 def body(base: dict[str, Any], path: tuple[str, ...], value: str) -> str:
@@ -111,7 +113,8 @@ def body(base: dict[str, Any], path: tuple[str, ...], value: str) -> str:
     marked: dict[str, Any] = json.loads(json.dumps(base))
     inner = marked
     for name in path[:-1]:
-        inner = inner.setdefault(name, {})
+        key = name.removesuffix(FIRST_ITEM)
+        inner = inner.setdefault(key, {}) if key == name else inner.setdefault(key, [{}])[0]
     inner[path[-1]] = "@"
     return json.dumps(marked).replace('"@"', value)
 
