@@ -137,6 +137,8 @@ class AckCheck:
                 self._confirm_at(body, 0, "FAILED")
             case events_pb.StopReported():
                 self._confirm_at(body, body.stop, name_or_number(courier_pb.ProgressStep, body.step).upper())
+            case events_pb.WorkReportedLate():
+                self._confirm_late(body)
             case events_pb.StopChanged(job=job):
                 stops = self._stops[job.job_id] = {
                     one.stop_id: one.first_attempt_id or one.stop_id for one in job.stops
@@ -144,6 +146,16 @@ class AckCheck:
                 if body.by == job_pb.ACTOR_COURIER:
                     step = "RETURN" if body.follow_up == job_pb.FOLLOW_UP_KIND_RETURN else "TRY_AGAIN"
                     self._confirm(job, ((stop_id, step) for stop_id in (0, *stops)))
+
+    def _confirm_late(self, body: events_pb.WorkReportedLate) -> None:
+        """Confirm reports that wait for an operator. The log has their general steps."""
+        for report in body.reports:
+            step = name_or_number(courier_pb.ProgressStep, report.step).upper()
+            if report.stop == PICKUP_ID:
+                own = {"COMPLETED": "PICKED_UP", "FAILED": "NO_SHOW"}.get(step, step)
+                self._confirm(body, ((0, own), (PICKUP_ID, own), (PICKUP_ID, step)))
+            else:
+                self._confirm_at(body, report.stop, "ARRIVED_AT_DROPOFF" if step == "ARRIVED" else step)
 
     def _confirm_at(self, body: Any, stop_id: int, step: str) -> None:
         """Confirm a step at a stop after the pickup, under each id that a report can use. 0 is the last stop."""

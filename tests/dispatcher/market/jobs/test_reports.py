@@ -18,6 +18,7 @@ from dispatcher.core.events import WITH_POSTINGS, held_job
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.times import timestamp
+from dispatcher.log.ack_log import AckCheck
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from dispatcher.market.job_model.cash import cash_due
@@ -303,3 +304,16 @@ def test_a_late_arrival_reaches_the_desk_only_with_a_further_report() -> None:
     assert not queries.late_reports(shop.market)
     shop.progress("PICKED_UP")
     assert [len(one.waiting) for one in queries.late_reports(shop.market)] == [2]
+
+
+def test_the_log_confirms_each_late_report_once_it_is_acknowledged() -> None:
+    bench, steps = Bench(), ["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED"]
+    bench.assign()
+    bench.do(intervention("cancel_job", "job", operator_id="olu", reason="ordered twice"))
+    check = AckCheck(
+        [{"kind": "progress", "courier_id": "bo", "job_id": "job", "step": f"PROGRESS_STEP_{step}"} for step in steps]
+    )
+    while steps:
+        for event in bench.progress(steps.pop(0)):
+            check.check(event)
+        assert len(list(check.missing())) == len(steps)
