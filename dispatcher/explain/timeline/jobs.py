@@ -291,7 +291,8 @@ def reported_late(body: pb.WorkReportedLate, words: Narrator) -> str:
 
 
 def cash_reported(body: pb.CashReported, words: Narrator) -> str:
-    return joined(payments(body.postings, words), cash_taken(body.report, words))
+    taken = cash_taken(body.report, words) or words.gettext("Cash taken: {taken}.", taken=words.money(0))
+    return joined(payments(body.postings, words), taken)
 
 
 def reports(reported: Iterable[pb.StopReport], words: Narrator) -> str:

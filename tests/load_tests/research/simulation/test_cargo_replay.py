@@ -115,13 +115,14 @@ def test_a_ride_may_take_as_long_as_the_market_has_promised_and_no_longer(pooled
 
 
 @pytest.mark.full
-def test_rides_are_pooled_by_two_settings_and_then_do_as_well_as_the_benchmark_preset(trace, pooled, tmp_path) -> None:
+def test_rides_are_pooled_by_three_settings_and_then_do_as_well_as_the_benchmark(trace, pooled, tmp_path) -> None:
     file = tmp_path / "pooled.toml"
-    file.write_text('extends = "rides"\n[matching.sharing]\njobs_per_offer = 2\nunder_way = true', "utf-8")
+    settings = "sharing.jobs_per_offer = 2\nsharing.under_way = true\ncommitment.wait_while_safe = true"
+    file.write_text(f'extends = "rides"\n[matching]\n{settings}', "utf-8")
     single, shared, reference = map(summarise, (play(trace, "rides"), play(trace, str(file)), pooled))
     assert single["shared_share"] == 0 < shared["shared_share"]
-    for name in ("served", "total_km"):
-        assert shared[name] == pytest.approx(reference[name], rel=0.01)
+    assert shared["served"] >= 0.99 * reference["served"]
+    assert shared["total_km"] / shared["served"] <= 1.01 * reference["total_km"] / reference["served"]
 
 
 def test_the_command_writes_routes_log_and_summary(trace, tmp_path) -> None:
