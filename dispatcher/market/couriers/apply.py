@@ -26,6 +26,7 @@ def courier_online(state: MarketState, event: Event) -> None:
         profile=body.profile,
         online_time=event.time,
         free_time=event.time,
+        hourly_wage=body.hourly_wage,
         jobs_completed=before.jobs_completed if before is not None else 0,
     )
     if body.HasField("shift_end"):

@@ -55,6 +55,7 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
         profile=profile,
         latitude_e7=to_e7(online.position.latitude),
         longitude_e7=to_e7(online.position.longitude),
+        hourly_wage=state.next_hourly_wage(request.courier_id),
     )
     if online.HasField("shift_end"):
         event.shift_end.CopyFrom(online.shift_end)

@@ -254,6 +254,11 @@ class MarketState:
             return replace(rules, rates={kind: (rates_of(fare, policy.currency_code), rules.rates[kind][1])})
         return rules
 
+    def next_hourly_wage(self, courier_id: str) -> int:
+        """Return the wage of a shift that the courier begins now, in minor units; 0 if they are paid by the job."""
+        profile = self.profiles.get(courier_id)
+        return (profile if profile and profile.HasField("hourly_wage") else self.policy.employment).hourly_wage
+
     def client_tariff(self, client_id: str) -> transparency_pb.ClientTariff:
         """Return the present tariff of a client. It has no fares if those of the policy apply."""
         versions = self.client_tariffs.get(client_id)
