@@ -488,6 +488,11 @@ class Settings(BaseSettings):
         pattern=HTTP_URL,
         description="URL of a Prometheus, such as http://127.0.0.1:9090. Its firing alerts need attention.",
     )
+    allow_private_endpoints: bool = Field(
+        False,
+        description="Let webhooks and push messages go to private networks and to this machine. Every client and "
+        "courier can then make the server send requests there.",
+    )
     take_over: bool = Field(
         False,
         description="Stop another server that serves the market from the same database_url, and serve it here. "

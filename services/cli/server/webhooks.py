@@ -22,12 +22,13 @@ from services.cli.server.feed import Kinds, Markets, valid_kinds, valid_markets,
 from services.feed import streams
 from services.feed.processes import USER, run_webhooks
 from services.feed.webhooks import undelivered
-from services.feed.webhooks.sending import REQUEST_LIMIT_S, Retries, Sender, private_address_of, trial_event
+from services.feed.webhooks.sending import REQUEST_LIMIT_S, Retries, Sender, trial_event
 from services.feed.webhooks.subscriptions import ID, Subscription, Subscriptions
 from services.feed.webhooks.undelivered import Undelivered, dead_letters, held_events
 from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
+from services.runtime.outbound import private_address_of
 from services.runtime.tasks import run_process
 
 webhooks_app = typer.Typer(help="Deliver events to HTTP endpoints.", no_args_is_help=True)

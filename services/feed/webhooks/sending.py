@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import ipaddress
 import json
 import random
 import re
 import secrets
-import socket
 import string
 import time
 from dataclasses import dataclass
@@ -24,55 +22,7 @@ from standardwebhooks import Webhook
 from yarl import URL
 
 from services.feed.webhooks.subscriptions import Subscription
-
-# --- Keeping out of private networks
-
-# IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
-TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
-# The only IPv6 addresses that are assigned to hosts on the internet (RFC 4291).
-GLOBAL_UNICAST = ipaddress.IPv6Network("2000::/3")
-# Special purposes that some versions of Python count as global: protocols such as Teredo, 6to4, and documentation.
-SPECIAL = tuple(map(ipaddress.ip_network, ("192.0.0.0/24", "192.88.99.0/24", "2001::/23", "2002::/16", "3fff::/20")))
-
-
-class PrivateAddress(OSError):
-    """The host of a webhook has an address in a private network."""
-
-
-def is_public(address: str) -> bool:
-    """Return whether a text is the standard form of a global unicast address, or of its translation by NAT64."""
-    try:
-        ip = ipaddress.ip_address(address)
-    except ValueError:  # the system reads 2130706433 and 0177.1 as addresses too
-        return False
-    if isinstance(ip, ipaddress.IPv6Address):
-        if ip in TRANSLATED:
-            ip = ipaddress.IPv4Address(ip.packed[-4:])
-        elif ip.scope_id or ip not in GLOBAL_UNICAST:
-            return False
-    return ip.is_global and not ip.is_multicast and not any(ip in network for network in SPECIAL)
-
-
-async def private_address_of(host: str) -> str:
-    """Return an address of a host in a private network. It is empty if there is none, or if the look-up fails."""
-    try:
-        found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
-        return ""
-    addresses = (str(target[0]) for *_, target in found)
-    return next((address for address in addresses if not is_public(address)), "")
-
-
-def _public_socket(address: tuple[Any, ...]) -> socket.socket:
-    """Return a socket for an address that was looked up (as by ``getaddrinfo``). Raises PrivateAddress.
-
-    The check comes after the look-up, so that a name cannot resolve to another address later (DNS rebinding).
-    """
-    family, kind, protocol, _, target = address
-    if not is_public(target[0]):
-        raise PrivateAddress(f"{target[0]} is in a private network")
-    return socket.socket(family, kind, protocol)
-
+from services.runtime.outbound import PrivateAddress, guarded_session
 
 # --- Reading the status
 
@@ -157,16 +107,12 @@ class Sender:
 
     def __init__(self, *, allow_private: bool, limit_s: float = REQUEST_LIMIT_S) -> None:
         self._limit_s = limit_s
-        connector = aiohttp.TCPConnector(limit=0, socket_factory=None if allow_private else _public_socket)
-        self._session = aiohttp.ClientSession(
-            connector=connector,
+        self._session = guarded_session(
+            allow_private=allow_private,
             timeout=aiohttp.ClientTimeout(total=limit_s, connect=limit_s * CONNECT_SHARE),
             response_class=_Response,
             max_line_size=HEAD_BYTES,
             max_field_size=HEAD_BYTES,
-            auto_decompress=False,
-            cookie_jar=aiohttp.DummyCookieJar(),
-            headers={"User-Agent": "gig-dispatch", "Content-Type": "application/json"},
         )
 
     async def __aenter__(self) -> Self:
@@ -181,6 +127,7 @@ class Sender:
         """Send an event once, and return the response. ``event_id``: the same for each attempt."""
         now = datetime.now(UTC)
         headers = {
+            "Content-Type": "application/json",
             "webhook-id": event_id,
             "webhook-timestamp": str(int(now.timestamp())),
             "webhook-signature": Webhook(subscription.secret).sign(event_id, now, body),

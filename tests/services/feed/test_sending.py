@@ -9,8 +9,9 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 
 from services.feed.webhooks import sending
-from services.feed.webhooks.sending import EndpointResponse, Sender, is_public
+from services.feed.webhooks.sending import EndpointResponse, Sender
 from services.feed.webhooks.subscriptions import Subscription
+from services.runtime.outbound import is_public
 
 EMPTY = b"Content-Length: 0\r\n\r\n"
 AFTER_THE_STATUS = {

@@ -1,0 +1,71 @@
+"""Call URLs that users enter, such as webhooks, without letting these users reach private networks."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import socket
+from typing import Any
+
+import aiohttp
+
+# IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
+TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
+# The only IPv6 addresses that are assigned to hosts on the internet (RFC 4291).
+GLOBAL_UNICAST = ipaddress.IPv6Network("2000::/3")
+# Special purposes that some versions of Python count as global: protocols such as Teredo, 6to4, and documentation.
+SPECIAL = tuple(map(ipaddress.ip_network, ("192.0.0.0/24", "192.88.99.0/24", "2001::/23", "2002::/16", "3fff::/20")))
+
+
+class PrivateAddress(OSError):
+    """A host has an address in a private network."""
+
+
+def is_public(address: str) -> bool:
+    """Return whether a text is the standard form of a global unicast address, or of its translation by NAT64."""
+    try:
+        ip = ipaddress.ip_address(address)
+    except ValueError:  # the system reads 2130706433 and 0177.1 as addresses too
+        return False
+    if isinstance(ip, ipaddress.IPv6Address):
+        if ip in TRANSLATED:
+            ip = ipaddress.IPv4Address(ip.packed[-4:])
+        elif ip.scope_id or ip not in GLOBAL_UNICAST:
+            return False
+    return ip.is_global and not ip.is_multicast and not any(ip in network for network in SPECIAL)
+
+
+async def private_address_of(host: str) -> str:
+    """Return an address of a host in a private network. It is empty if there is none, or if the look-up fails."""
+    try:
+        found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError):
+        return ""
+    addresses = (str(target[0]) for *_, target in found)
+    return next((address for address in addresses if not is_public(address)), "")
+
+
+def _public_socket(address: tuple[Any, ...]) -> socket.socket:
+    """Return a socket for an address that was looked up (as by ``getaddrinfo``). Raises PrivateAddress.
+
+    The check comes after the look-up, so that a name cannot resolve to another address later (DNS rebinding).
+    """
+    family, kind, protocol, _, target = address
+    if not is_public(target[0]):
+        raise PrivateAddress(f"{target[0]} is in a private network")
+    return socket.socket(family, kind, protocol)
+
+
+def guarded_session(*, allow_private: bool, **options: Any) -> aiohttp.ClientSession:
+    """Return a session that keeps no cookies, and in which no request waits for the connection of another one.
+
+    Unless ``allow_private``, a request to a private network raises ClientConnectorError, whose ``os_error`` is
+    PrivateAddress. ``options``: other arguments of the session, such as ``timeout``.
+    """
+    return aiohttp.ClientSession(
+        connector=aiohttp.TCPConnector(limit=0, socket_factory=None if allow_private else _public_socket),
+        auto_decompress=False,
+        cookie_jar=aiohttp.DummyCookieJar(),
+        headers={"User-Agent": "gig-dispatch"},
+        **options,
+    )
