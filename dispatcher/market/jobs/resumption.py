@@ -99,6 +99,7 @@ def _continue_shift(
         position_time=timestamp(seen.time_us),
         shift_end=courier.shift_end if courier.HasField("shift_end") else None,
         may_reorder=courier.may_reorder,
+        hourly_wage=courier.hourly_wage,
     )
     drafts.add(courier_online=online)
 

@@ -10,6 +10,7 @@ from gig.v1 import people_service_pb2 as people_pb
 from gig.v1.people_service_pb2 import SetProfileRequest
 
 MAX_COLUMNS = 200
+FOR_OPERATORS = ("roles", "clear_roles", "employment_status", "hourly_wage", "clear_hourly_wage")
 
 
 def profile_of(state: MarketState, person_id: str) -> people_pb.Profile:
@@ -21,8 +22,8 @@ def profile_of(state: MarketState, person_id: str) -> people_pb.Profile:
 def set_profile(state: MarketState, request: SetProfileRequest, context: Context) -> str:
     """Record the whole profile, with the fields of the request."""
     is_own = context.role in ("client", "courier")
-    if is_own and (request.roles or request.clear_roles or request.HasField("employment_status")):
-        raise NotAllowed("NOT_YOUR_ROLE", "only operators can change roles and employment_status: leave them out")
+    if is_own and (refused := [field.name for field, _ in request.ListFields() if field.name in FOR_OPERATORS]):
+        raise NotAllowed("NOT_YOUR_ROLE", f"only operators can set {refused[0]}: leave it out")
     profile = copied(profile_of(state, request.person_id))
     if request.HasField("display_name"):
         profile.display_name = request.display_name.strip()
@@ -32,12 +33,13 @@ def set_profile(state: MarketState, request: SetProfileRequest, context: Context
         profile.place.CopyFrom(request.place)
     elif request.clear_place:
         profile.ClearField("place")
+    if request.clear_hourly_wage:
+        profile.ClearField("hourly_wage")
     if request.roles or request.clear_roles:
         profile.roles[:] = sorted(request.roles)
-    if request.HasField("employment_status"):
-        profile.employment_status = request.employment_status
-    if request.HasField("goods"):
-        profile.goods = request.goods
+    for name in ("employment_status", "goods", "hourly_wage"):
+        if request.HasField(name):
+            setattr(profile, name, getattr(request, name))
     if request.HasField("capacity"):
         rows = {row.vehicle_type: row for row in (*profile.capacities, request.capacity)}
         del profile.capacities[:]

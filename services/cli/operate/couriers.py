@@ -18,12 +18,13 @@ from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.people_service_pb2 import SetProfileRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
 from services.cli.operate.finding import sentences_about
-from services.cli.operate.interventions import Batch, Reason, for_couriers
+from services.cli.operate.interventions import Batch, Reason, for_couriers, minor_units
 from services.cli.output import print_table
 
 courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
@@ -138,6 +139,23 @@ def adjust_pay(batch: Batch, amount: Amount, job: Job = "", corrects: Corrects =
         minor_units=batch.minor_units(amount), job_id=job, corrected_decision_id=corrects
     )
     batch.intervene(transparency_pb.INTERVENTION_KIND_ADJUST_PAY, adjustment=adjustment)
+
+
+@courier_app.command("set-wage")
+@with_server
+def set_wage(
+    server: RunningServer,
+    courier: CourierId,
+    wage: Annotated[str, typer.Argument(help="Gross wage for an hour, such as 14.50, or by-job, or by-policy.")],
+) -> None:
+    """Set how a courier is paid from their next shift on: by the hour, by the job, or as the policy says."""
+    request = SetProfileRequest(person_id=courier, clear_hourly_wage=True)
+    with server.client(changes=True) as client:
+        if wage != "by-policy":
+            currency = client.policy().policy.currency_code
+            request.hourly_wage = 0 if wage == "by-job" else minor_units("WAGE", wage, currency)
+        client.call(request)
+    typer.echo(f"{courier}: applies from the next shift on")
 
 
 @courier_app.command()

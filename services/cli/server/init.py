@@ -50,13 +50,24 @@ QUESTIONS = {
     "vehicles": "Vehicles, with commas: foot, bicycle, cargo_bike, motorcycle, car, van",
     "price": "What a client pays for each job, with tax",
     "price_per_km": "What a client also pays for each km",
+    "paid_by": "Couriers are paid by the: job or hour",
+    "hourly_wage": "Gross wage for an hour",
+    "dispatch": "What the market does with a job: assign (by itself) or propose (you assign it with one click)",
     "pay": "What a courier gets for each job",
     "pay_per_km": "What a courier also gets for each km",
     "extract": "OpenStreetMap extract for streets and addresses (a .osm.pbf file), or nothing",
     "centre": "Where the map opens without an extract: latitude,longitude",
 }
 # The options that a command without questions may leave out, with the values that then apply. Empty: the suggestion.
-OPTIONAL = {"goods": "", "price_per_km": "0", "pay_per_km": "0", "extract": "", "centre": ""}
+OPTIONAL = {
+    "goods": "",
+    "paid_by": "",
+    "dispatch": "",
+    "price_per_km": "0",
+    "pay_per_km": "0",
+    "extract": "",
+    "centre": "",
+}
 # Only currencies of about the euro's value get a suggested price.
 USUAL_PRICES = dict.fromkeys(("EUR", "USD", "GBP", "CHF", "CAD", "AUD", "NZD", "SGD"), "6.00")
 # The suggested price of a km as a share of that of a job, and the suggested pay as a share of the price without tax.
@@ -83,6 +94,9 @@ def init(
     vehicles: Annotated[str | None, _option("vehicles")] = None,
     price: Annotated[str | None, _option("price")] = None,
     price_per_km: Annotated[str | None, _option("price_per_km", "0")] = None,
+    paid_by: Annotated[str | None, _option("paid_by", "hour with --hourly-wage, else job")] = None,
+    hourly_wage: Annotated[str | None, _option("hourly_wage")] = None,
+    dispatch: Annotated[str | None, _option("dispatch", "assign")] = None,
     pay: Annotated[str | None, _option("pay")] = None,
     pay_per_km: Annotated[str | None, _option("pay_per_km", "0")] = None,
     extract: Annotated[str | None, _option("extract")] = None,
@@ -92,9 +106,12 @@ def init(
     """Set up a market in a folder: its settings, its policy and its map. Then run `gig serve` there.
 
     The command asks for what the options leave open. It asks nothing if they give the city, time zone, currency, tax,
-    kind, vehicles, price and pay. You can download an extract from https://extract.bbbike.org.
+    kind, vehicles, price, and pay or hourly wage. You can download an extract from https://extract.bbbike.org.
     """
-    values = (city, zone, currency, tax, kind, goods, vehicles, price, price_per_km, pay, pay_per_km, extract, centre)
+    if hourly_wage is not None and paid_by == "job":
+        fail("--hourly-wage is only for --paid-by hour", USAGE)
+    of_couriers = (paid_by or (hourly_wage and "hour"), hourly_wage, dispatch, pay, pay_per_km)
+    values = (city, zone, currency, tax, kind, goods, vehicles, price, price_per_km, *of_couriers, extract, centre)
     interview = Interview(dict(zip(QUESTIONS, values, strict=True)))
     with reported():
         existing = [path for path in (folder / FILE, folder / POLICY_FILE, folder_of(folder / ROADS)) if path.exists()]
@@ -141,16 +158,20 @@ class Interview:
     """Takes each value from its option, or else asks for it. ``given``: the options, None if they are not set."""
 
     def __init__(self, given: Mapping[str, str | None]) -> None:
-        missing = [_flag(name) for name, text in given.items() if text is None and name not in OPTIONAL]
+        optional = {*OPTIONAL, "pay" if given["paid_by"] == "hour" else "hourly_wage"}
+        missing = [_flag(name) for name, text in given.items() if text is None and name not in optional]
         if missing and not _has_terminal():
             fail(f"there is no terminal to ask in, so these options are required: {', '.join(missing)}", USAGE)
         self._given, self._asks = given, bool(missing)
 
-    def value(self, name: str, read: Callable[[str], T], suggestion: str | None = None) -> T:
-        """Return a value. ``read``: raises ValueError with what the text must be; the question then comes again."""
+    def value(self, name: str, read: Callable[[str], T], suggestion: str | None = None, *, asks: bool = True) -> T:
+        """Return a value. ``read``: raises ValueError with what the text must be; the question then comes again.
+
+        Without ``asks``, the suggestion applies unless an option gives the value.
+        """
         text = self._given[name]
-        if text is None and not self._asks:
-            text = OPTIONAL[name] or suggestion or ""
+        if text is None and not (asks and self._asks):
+            text = (None if self._asks else OPTIONAL.get(name)) or suggestion or ""
         while True:
             reply = text
             if reply is None:
@@ -184,12 +205,30 @@ def _choose(interview: Interview, folder: Path) -> Choices:
 
     price = ask("price", partial(amount, least=1), USUAL_PRICES.get(currency))
     price_per_km = ask("price_per_km", amount, suggested(price * KM_SHARE))
-    pay = ask("pay", amount, suggested(price * pay_share))
-    pay_per_km = ask("pay_per_km", amount, suggested(price_per_km * pay_share))
+    is_hourly = ask("paid_by", partial(_one_of, "job", "hour"), "job") == "hour"
+    wage = ask("hourly_wage", partial(amount, least=1)) if is_hourly else 0
+    propose = ask("dispatch", partial(_one_of, "assign", "propose"), "assign", asks=is_hourly) == "propose"
+    # A market that pays by the hour keeps these for couriers whose profile differs.
+    pay = ask("pay", amount, suggested(price * pay_share), asks=not is_hourly)
+    pay_per_km = ask("pay_per_km", amount, suggested(price_per_km * pay_share), asks=not is_hourly)
     has_map = ask("extract", partial(_prepare_map, folder, vehicles), "")
     centre = "" if has_map else ask("centre", _centre, centre)
     return Choices(
-        city, zone, currency, tax, kind, vehicles, price, price_per_km, pay, pay_per_km, has_map, centre, goods
+        city,
+        zone,
+        currency,
+        tax,
+        kind,
+        vehicles,
+        price,
+        price_per_km,
+        pay,
+        pay_per_km,
+        has_map,
+        centre,
+        goods,
+        wage,
+        propose,
     )
 
 
@@ -236,6 +275,12 @@ def _kind(text: str) -> Kind:
     if text.lower() not in ("delivery", "deliveries", "ride", "rides"):
         raise ValueError("must be delivery or rides")
     return "rides" if text.lower().startswith("ride") else "delivery"
+
+
+def _one_of(first: str, second: str, text: str) -> str:
+    if text not in (first, second):
+        raise ValueError(f"must be {first} or {second}")
+    return text
 
 
 def _goods(text: str) -> types_pb.Goods:

@@ -42,6 +42,8 @@ class Choices:
     has_map: bool
     centre: str
     goods: types_pb.Goods
+    hourly_wage: int = 0
+    propose: bool = False
 
     @property
     def market_id(self) -> str:
@@ -140,6 +142,11 @@ capacities = [
 # operator_name = "The name of your organisation"
 # contact = "A name, with a phone number or an email address"
 
+# Couriers with an hourly wage get jobs assigned, and no pay for each job. A courier's profile can differ.
+[employment]
+hourly_wage = {hourly_wage}  # gross; 0 means that couriers are paid by the job
+propose = {propose}  # if true, the market only proposes such a courier, and you assign the job at the desk
+
 # With a map, this vehicle's route sets the price and pay. Another one counts where it cannot do the job.
 [travel]
 priced_vehicle = "{priced_vehicle}"
@@ -228,6 +235,8 @@ def policy_text(choices: Choices) -> str:
         price_per_km=choices.price_per_km,
         pay=choices.pay,
         pay_per_km=choices.pay_per_km,
+        hourly_wage=choices.hourly_wage,
+        propose=json.dumps(choices.propose),
         most_expense=min(EXPENSE_JOBS * usual, LARGEST),
         most_money=min(MONEY_JOBS * usual, LARGEST),
         goods=GOODS.format(types_pb.Goods.Name(choices.goods)) if choices.goods else "",

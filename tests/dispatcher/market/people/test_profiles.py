@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
 from dispatcher.core.commands import Command
+from dispatcher.core.errors import NotAllowed
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.log.privacy.old_positions import removed, rewrite_places
@@ -21,6 +24,7 @@ def with_profiles() -> Bench:
             person_id=person, display_name=f"Name of {person}", phone="0199001234", place=place_at(HERE)
         )
         change.employment_status = pb.EMPLOYMENT_STATUS_MEMBER
+        change.hourly_wage = 1450
         bench.do(Command(change, caller_id="olu"))
     return bench
 
@@ -56,3 +60,13 @@ def test_retention_keeps_a_usual_pickup_and_a_log_for_research_has_no_name_phone
     assert event.profile_set.profile.place == place_at(HERE)
     shown = Pseudonyms(b"k" * 16).rewrite(event).profile_set.profile
     assert (shown.display_name, shown.phone, shown.HasField("place")) == ("(removed)", "(removed)", False)
+
+
+def test_only_operators_set_and_clear_a_wage() -> None:
+    bench = Bench()
+    for change, wage in (({"hourly_wage": 1450}, 1450), ({"hourly_wage": 0}, 0), ({"clear_hourly_wage": True}, None)):
+        request = SetProfileRequest(person_id="bo", **change)
+        with pytest.raises(NotAllowed, match="hourly_wage"):
+            bench.do(Command(request, caller_id="bo", role="courier"))
+        bench.do(Command(request, caller_id="olu"))
+        assert queries.profile(bench.market, "bo") == pb.Profile(person_id="bo", hourly_wage=wage)

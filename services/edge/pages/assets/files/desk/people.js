@@ -15,6 +15,7 @@ import {
   toast,
 } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
+import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 
 const ROLES = [
@@ -45,6 +46,42 @@ function profileFields({ displayName = "", phone = "" } = {}) {
     controls: [field(gettext("Name"), name), field(gettext("Phone"), telephone)],
     values: () => ({ displayName: name.value.trim(), phone: telephone.value.trim() }),
   };
+}
+
+/** Create the fields for how a courier is paid. */
+function payFields({ hourlyWage } = {}) {
+  const { code, digits } = market.currency;
+  const paidBy = choice({}, [
+    ["policy", gettext("As usual in this market")],
+    ["job", gettext("By the job")],
+    ["hour", gettext("By the hour")],
+  ]);
+  if (hourlyWage) paidBy.value = Number(hourlyWage) ? "hour" : "job";
+  const wage = el("input", {
+    ...AMOUNT,
+    pattern: `(?=.*[1-9])${AMOUNT.pattern}`,
+    required: true,
+    value: Number(hourlyWage) ? (hourlyWage / 10 ** digits).toFixed(digits) : "",
+  });
+  const wageField = field(gettext("Gross wage for an hour ({currency})", { currency: code }), wage);
+  const control = el(
+    "div",
+    { class: "stack" },
+    field(gettext("How the courier is paid"), paidBy, gettext("It applies from the next shift on.")),
+    wageField,
+  );
+  const show = (isCourier) => {
+    control.hidden = !isCourier;
+    wageField.hidden = wage.disabled = !isCourier || paidBy.value !== "hour";
+  };
+  paidBy.addEventListener("change", () => show(true));
+  show(true);
+  const values = () => {
+    if (control.hidden) return {};
+    if (paidBy.value === "policy") return { clearHourlyWage: true };
+    return { hourlyWage: wage.disabled ? "0" : minorUnitsOf(wage.value) };
+  };
+  return { control, show, values };
 }
 
 function formDialog(title, controls, action, work) {
@@ -82,19 +119,19 @@ async function invite(form, personId, role) {
 
 /** Invite a new person. */
 export function openInvitation() {
-  const role = choice({}, ROLES);
+  const pay = payFields();
+  const role = choice({ onchange: () => pay.show(role.value === "courier") }, ROLES);
   const { controls, values } = profileFields();
   let personId = "";
   formDialog(
     gettext("Invite a new person"),
-    [...controls, field(gettext("Role"), role)],
+    [...controls, field(gettext("Role"), role), pay.control],
     gettext("Create the link"),
     async (_dialog, form) => {
       personId ||= newId(values().displayName); // a second attempt makes no second person
       const roles = ["courier", "client"].filter((name) => name === role.value);
-      learnNames([
-        (await ask("PeopleService/SetProfile", { requestId: requestId(), personId, roles, ...values() })).profile,
-      ]);
+      const request = { requestId: requestId(), personId, roles, ...values(), ...pay.values() };
+      learnNames([(await ask("PeopleService/SetProfile", request)).profile]);
       await Promise.all([invite(form, personId, role.value), loadListedCouriers()]);
     },
   );
@@ -116,8 +153,11 @@ export function personButtons(profile, role, done) {
     status.value = profile.employmentStatus ?? status.value;
     const goods = goodsChoice(gettext("As usual in this market"));
     goods.value = profile.goods ?? goods.value;
+    const pay = payFields(profile);
+    pay.show(role === "courier");
     controls.push(
       role === "courier" ? field(gettext("Employment status"), status) : field(gettext("Usual goods"), goods),
+      pay.control,
     );
     formDialog(titles[0], controls, gettext("Save"), async (dialog) => {
       await ask("PeopleService/SetProfile", {
@@ -127,6 +167,7 @@ export function personButtons(profile, role, done) {
         employmentStatus: status.value,
         goods: goods.value,
         ...values(),
+        ...pay.values(),
       });
       dialog.close();
       await Promise.all([loadListedCouriers(), done()]);

@@ -74,7 +74,7 @@ function courierFacts({
     [gettext("last position"), seen && gettext("{duration} ago", { duration: span(seconds(seen.age)) })],
     [gettext("phone silent since"), shortTime(courier.silentSince)],
     [gettext("jobs completed"), courier.jobsCompleted && number(courier.jobsCompleted)],
-    [gettext("open offer"), offer && moneyOf(offer.pay)],
+    [gettext("open offer"), offer && (offer.assigned ? gettext("not confirmed") : moneyOf(offer.pay))],
     [gettext("stated speed"), courier.profile?.speedMps && `${number(courier.profile.speedMps)} m/s`],
     ...[...jobs, ...reservedJobs].flatMap((job) => pendingFacts(job, numberOf(job))),
     [gettext("offers to reserve"), reservationOffers.length && number(reservationOffers.length)],
@@ -93,6 +93,7 @@ export async function courierPanel(courierId) {
   ]);
   const { courier, admission, admissionFaults = [], jobs = [] } = found;
   const title = nameOf(courierId);
+  const wage = courier.state === "COURIER_STATE_OFFLINE" ? profile.hourlyWage : courier.hourlyWage;
   // The board's jobs have the newest ETAs.
   const stops = stopItems(courier.plan, new Map(jobs.map((job) => [job.jobId, board.jobs.get(job.jobId) ?? job])));
   return {
@@ -106,6 +107,7 @@ export async function courierPanel(courierId) {
       stops.length > 0 && stopList(stops),
       factList([
         [gettext("phone"), phoneLink(profile.phone)],
+        [gettext("hourly wage"), wage > 0 && money(wage, market.currency)],
         ...courierFacts(found),
         ...accountFacts(balance),
         [gettext("id"), profile.displayName && courierId],
