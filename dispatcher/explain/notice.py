@@ -50,7 +50,7 @@ def _topics(policy: pb.Policy, language: Language) -> list[list[str]]:
         [language.gettext(automated)],
         [*_matching(policy.matching, language)],
         [*_declining(policy, language)],
-        [sentence for tariff in policy.pays for sentence in _pay(tariff, policy.currency_code, language)],
+        [sentence for tariff in policy.pays for sentence in _pay(tariff, policy, language)],
         [*guarantees(policy, language)] or [language.gettext("No pay is guaranteed beyond that of each job.")],
         [language.gettext(held)],
         standing_rule_sentences(policy, language) or [language.gettext("No rule changes the standing of accounts.")],
@@ -171,7 +171,8 @@ def offer_sentences(policy: pb.Policy, language: Language = ENGLISH) -> list[str
 # --- Pay
 
 
-def _pay(tariff: pb.Tariff, currency: str, language: Language) -> Iterator[str]:
+def _pay(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[str]:
+    currency = policy.currency_code
     kind = language.gettext(choice_text(types_pb.JobKind, tariff.kind))
     parts = (
         (tariff.base, N_("{amount} as a base")),
@@ -185,7 +186,12 @@ def _pay(tariff: pb.Tariff, currency: str, language: Language) -> Iterator[str]:
     least = amount(tariff.minimum, currency, language)
     if rates and tariff.minimum:
         rates = language.gettext("{rates}, and at least {amount}", rates=rates, amount=least)
-    yield language.gettext("Before surge and tips, each {kind} pays {rates}.", kind=kind, rates=rates or least)
+    pays = (
+        N_("Before surge and tips, each {kind} pays {rates}.")
+        if policy.HasField("surge")
+        else N_("Before tips, each {kind} pays {rates}.")
+    )
+    yield language.gettext(pays, kind=kind, rates=rates or least)
     if tariff.waiting_per_minute:
         yield language.gettext(
             "During a {kind}, waiting pays {amount} a minute after {time}.",

@@ -10,7 +10,7 @@ from dispatcher.market.forecasts.week import week_ahead
 from dispatcher.market.shared import job_checks as checks
 from dispatcher.money.surge import SurgeField
 from geo.travel.models import TravelTime
-from geo.zones.zone_set import ZoneSet
+from geo.zones.zone_set import Rule, ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -70,6 +70,11 @@ def pause_of(market: Market, zone: str) -> types_pb.IntakePause | None:
 def find_pause(market: Market, pickup: types_pb.Position, now_us: int) -> types_pb.IntakePause | None:
     """Return why the market accepts no new jobs at a pickup now, or None if it does."""
     return checks.find_pause(market.state, pickup, now_us)
+
+
+def has_surge(market: Market) -> bool:
+    """Return whether the policy or a zone can apply surge to a price."""
+    return policy(market).HasField("surge") or any(zone.rule is Rule.SURGE_OVERRIDE for zone in zones(market).zones)
 
 
 def surge(market: Market) -> SurgeField:

@@ -90,7 +90,7 @@ _HOLDS = complete(
 def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Section]:
     """Return the sections about the policy in force at the end of the period."""
     policy = evidence.policy
-    automated = [*map(w.gettext, _AUTOMATED.values())]
+    automated = [w.gettext(words) for kind, words in _AUTOMATED.items() if kind != "surge" or policy.HasField("surge")]
     sections: list[tuple[str, list[Block]]] = [
         (N_("In short (article 9(3))"), [Bullets(short_notice(policy, w.market))]),
         (N_("What changes soon (article 9(3))"), [*_announced(evidence, w)]),

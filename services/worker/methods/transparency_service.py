@@ -189,7 +189,11 @@ class TransparencyService:
             time=timestamp(reading.records.now_us),
             currency_code=currency,
             currency_digits=digits_of(currency),
-            measures=[_measure(measure, values, {}) for measure, values in market_measures(reading)],
+            measures=[
+                _measure(measure, values, {})
+                for measure, values in market_measures(reading)
+                if measure.slug != "surge_pass_through" or queries.has_surge(self._served.market)
+            ],
         )
 
     async def get_report(self, call: Call[pb.GetReportRequest]) -> pb.GetReportResponse:

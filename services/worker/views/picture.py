@@ -99,6 +99,7 @@ def picture(moment: Moment, found: Sequence[Mapping[str, Any]]) -> dict[str, Any
         "jobs": records.jobs_by_state(),
         "couriers": records.couriers_by_state(),
         "cells": found,
+        "has_surge": queries.has_surge(moment.market),
         "surge": _surge(moment.market),
         "round": _round(moment),
         "waits": {"accept": _bars(waits.accept), "pickup": _bars(waits.pickup)},

@@ -191,6 +191,37 @@ async def test_an_offer_shows_the_couriers_own_time_and_a_stop_warns_of_an_appro
     await expect(phone.stop).to_contain_text("lacks this house")
 
 
+async def test_many_notices_leave_the_next_stop_on_a_small_screen(shift: Shift) -> None:
+    phone = shift.phone
+    await phone.page.set_viewport_size({"width": 360, "height": 640})
+    await shift.accepted()
+    for number in range(8):
+        text = f"Bridge {number} is closed until the evening, so take the path along the river."
+        await shift.operator.intervene(
+            transparency_pb.INTERVENTION_KIND_SEND_NOTICE, "road works", notice=text, courier_ids=[shift.courier_id]
+        )
+    await expect(phone.alerts.get_by_text("Bridge 7")).to_be_in_viewport()
+    address = await phone.stop.get_by_role("heading").bounding_box()
+    buttons = await phone.page.locator("#thumb").bounding_box()
+    assert 0 < address["y"] < buttons["y"] - address["height"]
+    await check_accessible(phone.page)
+
+
+async def test_a_double_tap_on_delivered_confirms_no_cash(shift: Shift) -> None:
+    phone = shift.phone
+    await shift.accepted(collect_minor_units=1250)
+    await phone.do_next_stop()
+    await phone.arrive()
+    second_tap_confirms = """(delivered) => {
+      delivered.click();
+      const button = document.querySelector("dialog .primary");
+      const { x, y, width, height } = button.getBoundingClientRect();
+      return document.elementFromPoint(x + width / 2, y + height / 2) === button;
+    }"""
+    assert not await phone.button("Delivered").evaluate(second_tap_confirms)
+    await phone.tap(phone.page.get_by_role("button", name="I have $12.50"))
+
+
 async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shift: Shift) -> None:
     phone, job = shift.phone, await shift.accepted(proof="PROOF_KIND_PHOTO")
     await phone.lose_network()

@@ -169,19 +169,21 @@ const stuckReports = () => outbox.entries.filter((entry) => entry.method && outb
 
 function drawAlerts(isOnline) {
   const isStale = state.work.livePosition?.stale && !link.isAway;
+  const [newest, ...older] = state.notices.map((notice) => [notice.text, notice, () => noticeCard(notice)]);
   show(
     "alerts",
     ...outbox.entries
       .filter(({ hasWrongCode }) => hasWrongCode)
       .map((entry) => [entry.key, null, () => wrongCodeCard(entry)]),
     ...stuckReports().map((entry) => [`stuck ${entry.key}`, outbox.stuck.get(entry).status, () => stuckCard(entry)]),
+    newest,
     isOnline &&
       (device.place.problem
         ? warning(device.place.problem)
         : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
     isOnline && device.isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
     isOnline && shift.isClosing() && warning(gettext("Your shift ends with your last job.")),
-    ...state.notices.map((notice) => [notice.text, notice, () => noticeCard(notice)]),
+    ...older,
   );
   const count = outbox.entries.filter(({ method }) => method).length;
   const waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
@@ -246,6 +248,7 @@ function announce(ids) {
   if (announced && ids.some((id) => !announced.includes(id))) {
     device.ring();
     scrollTo(0, 0);
+    $("alerts").scrollTo(0, 0);
     problem.textContent = "";
   }
   announced = ids;

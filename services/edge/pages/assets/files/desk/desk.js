@@ -97,6 +97,8 @@ function showPresent(picture) {
   $("market-name").textContent = picture.market;
   $("clock").textContent = `${clockTime(picture.time)}${picture.speed === 1 ? "" : ` (${number(picture.speed)}×)`}`;
   Object.assign(reviewCount, { textContent: number(picture.reviews), hidden: !picture.reviews });
+  for (const option of document.querySelectorAll("option:is([value=surge], [value=surge_override])"))
+    option.hidden = option.disabled = !picture.has_surge;
   showAttention(picture);
   if (seesPeople) showReviews(picture);
   notePresent(picture.time);
