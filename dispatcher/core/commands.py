@@ -217,6 +217,17 @@ class InvitePerson:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CreateKey:
+    """Make the key of a courier's tracker or of a client's program. ``wall_us``: wall-clock time in microseconds."""
+
+    person_id: str
+    device_id: str
+    for_tracker: bool
+    token_hash: bytes
+    wall_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RenewToken:
     """Replace a device's token by the one with ``next_hash``. ``is_code``: the token is the code of an invitation."""
 

@@ -72,6 +72,7 @@ PAGES: Mapping[str, Collection[str]] = {
     "live/map": ROLES,
     "live/tiles/{version}/{zoom}/{x}/{y}": ROLES,
     "track/job": ROLES,
+    "osmand/{key}": ROLES,
     "session": ROLES,
     "session/start": ROLES,
     "session/callback": ROLES,

@@ -47,7 +47,7 @@ class Caller:
     ``markets``: the markets that the token names, or ALL_MARKETS. Only the edge knows them.
     ``device_id``: the device that holds the token. ``signed_in_s``: when the person signed in there; 0 if unknown.
     ``states_sign_in``: the token states that time (auth_time). Otherwise it is the token's own, which a renewal moves.
-    ``is_visitor``: the caller has no token. Only the edge knows it.
+    ``is_visitor``: the caller has no token. ``is_key``: the token is the key of a program. Only the edge knows both.
     """
 
     role: str
@@ -59,6 +59,7 @@ class Caller:
     signed_in_s: float = 0.0
     states_sign_in: bool = False
     is_visitor: bool = False
+    is_key: bool = False
     _principal: str = field(default="", init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

@@ -1,4 +1,4 @@
-"""The form of invitations' codes and invited devices' tokens: ``<prefix><device id>_<secret><check digits>``.
+"""The form of invitations' codes, devices' tokens and keys: ``<prefix><device id>_<secret><check digits>``.
 
 The device's id names its market. The check digits let an edge refuse a guess without asking the market.
 """
@@ -12,12 +12,14 @@ import re
 from dispatcher.core.ids import keyed_hash
 
 CODE, TOKEN = PREFIXES = "gigc_", "gigd_"
+# Keys neither expire nor are renewed.
+CLIENT_KEY, TRACKER_KEY = KEY_PREFIXES = "gigk_", "gigt_"
 # Wall seconds for which a token works. After that, it can only be renewed.
 TOKEN_LIFE_S = 3600
 SECRET_BYTES, CHECK_BYTES = 16, 8
 # The purpose of the key of the check digits, for Market.derived_key.
 CHECK_KEY = "check digits"
-_FORM = re.compile(r"gig[cd]_([A-Za-z0-9._-]{1,81})_[0-9a-f]{48}")
+_FORM = re.compile(r"gig[cdkt]_([A-Za-z0-9._-]{1,81})_[0-9a-f]{48}")
 
 
 def make(prefix: str, device_id: str, secret: bytes, check_key: bytes) -> str:

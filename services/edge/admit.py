@@ -24,7 +24,7 @@ from services.calls import errors
 from services.calls.call import Call
 from services.calls.caller import AUTHORIZATION, MARKET, ME, PERSON_ID, ROLE, ROLES, Caller
 from services.calls.contract import MAX_BATCH
-from services.calls.device_tokens import PREFIXES
+from services.calls.device_tokens import CLIENT_KEY, PREFIXES
 from services.calls.methods import SEARCH, Method
 from services.edge.auth.claims import id_of_subject
 from services.edge.auth.devices import Devices
@@ -92,8 +92,8 @@ class AdmissionControl:
         return await self.caller(values[0][len(SCHEME) :].strip())
 
     async def caller(self, token: str) -> Caller:
-        """Return the caller whom a token proves. Raises NoCaller."""
-        if self.devices is not None and token.startswith(PREFIXES):
+        """Return the caller whom a token proves. Raises NoCaller, also for a tracker's key, which is no token."""
+        if self.devices is not None and token.startswith((*PREFIXES, CLIENT_KEY)):
             return await self.devices.caller(token)
         return await self.tokens.caller(token)
 
@@ -157,7 +157,9 @@ class AdmissionControl:
 
 
 def check_role(method: Method, caller: Caller) -> None:
-    """Raise NotAllowed if none of the caller's roles may call the method."""
+    """Raise NotAllowed if none of the caller's roles may call the method, or if a key tries to manage access."""
+    if caller.is_key and method.path.startswith("AccessService/"):
+        raise NotAllowed("NOT_WITH_KEY", f"a key cannot call {method.path}: sign in", method=method.path)
     if method.access.roles.isdisjoint(caller.roles):
         raise _not_your_role(method)
 

@@ -19,7 +19,7 @@ from gig.v1 import bus_pb2 as pb
 from services.calls import access
 from services.calls.tracing import traced
 from services.edge.admit import AdmissionControl
-from services.edge.connect import methods, openapi, tracking
+from services.edge.connect import methods, openapi, osmand, tracking
 from services.edge.connect.methods import Backend, StreamLimits
 from services.edge.connect.streams import Shutdown
 from services.edge.http import requests
@@ -163,6 +163,7 @@ class HttpServer:
                 web.get("/live/map", self._map),
                 web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", self._tile),
                 web.post("/track/job", partial(tracking.track, router)),
+                *osmand.routes(backend),
                 web.get("/session", sign_in.session),
                 web.post("/session", sign_in.sign_in),
                 web.delete("/session", sign_in.sign_out),

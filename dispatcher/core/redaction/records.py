@@ -75,6 +75,7 @@ _AUTHORS: dict[str, Callable[[events_pb.Event, Erased], str]] = complete(
         "job_cancelled": _caller_of_cancellation,
         "offer_answered": _caller_of_answer,
         "review_opened": _caller_of_review,
+        "signed_out": lambda event, _erased: event.signed_out.operator_id or event.signed_out.person_id,
     },
     (body for body, kind in EVENT_KINDS.items() if kind.author == DERIVED),
     "functions that derive who made the call of an event",

@@ -146,6 +146,7 @@ SENTENCES: dict[str, Describe] = known(
         "pair_blocked": people.pair_blocked,
         "profile_set": people.profile_set,
         "person_invited": people.invited,
+        "key_created": people.key_created,
         "signed_out": people.signed_out,
         "operator_acted": _intervened,
     },

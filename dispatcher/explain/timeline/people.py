@@ -90,6 +90,10 @@ def invited(body: pb.PersonInvited, words: Narrator) -> str:
     return words.gettext(message, operator=body.operator_id, person=body.invitation.person_id, roles=roles)
 
 
+def key_created(body: pb.KeyCreated, words: Narrator) -> str:
+    return words.gettext("{person} created a key for a program.", person=body.device.person_id)
+
+
 def signed_out(body: pb.SignedOut, words: Narrator) -> str:
     where = words.gettext("everywhere") if body.everywhere else words.gettext("on one device")
     message = N_("{operator} signed out {person} {where}.") if body.operator_id else N_("{person} signed out {where}.")

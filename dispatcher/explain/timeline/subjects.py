@@ -80,6 +80,7 @@ _OTHERS: dict[str, _Ids] = known(
         "operator_acted": lambda body: (body.intervention.courier_id,),
         "person_invited": lambda body: (body.invitation.person_id,),
         "profile_set": lambda body: (body.profile.person_id,),
+        "key_created": lambda body: (body.device.person_id,),
         "signed_out": lambda body: (body.person_id,),
     },
     BODIES,

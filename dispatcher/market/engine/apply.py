@@ -161,6 +161,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "profile_set": people.profile_set,
         "person_invited": people.person_invited,
         "token_renewed": people.token_renewed,
+        "key_created": people.key_created,
         "signed_out": people.signed_out,
         "operator_acted": operations.operator_acted,
         "job_refunded": operations.ended_job_changed,

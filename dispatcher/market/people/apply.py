@@ -41,6 +41,13 @@ def token_renewed(state: MarketState, event: Event) -> None:
     state.access.drop_expired(micros(body.wall_time))
 
 
+def key_created(state: MarketState, event: Event) -> None:
+    body = event.key_created
+    state.access.drop_expired(micros(body.device.sign_in_time))
+    token = snapshot_pb.KeptToken(token_hash=body.token_hash, issue_time=body.device.sign_in_time)
+    state.access.add(snapshot_pb.KeptDevice(device=body.device, token=token))
+
+
 def signed_out(state: MarketState, event: Event) -> None:
     """End invited devices, and remember which JWTs to refuse.
 

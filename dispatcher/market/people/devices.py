@@ -1,6 +1,7 @@
 """Invite people, renew the tokens of their devices, and sign them out. The market sees only hashes of secrets.
 
-An invitation is a device whose first token is the code of its link. ``wall_us``: wall-clock time, in microseconds.
+An invitation is a device whose first token is the code of its link. A key is a device whose only token never
+expires. ``wall_us``: wall-clock time, in microseconds.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 
 # The most open invitations and invited devices of one person.
 MAX_DEVICES = 50
+MAX_CLIENT_KEYS = 5
 
 
 def signed_out() -> NoCaller:
@@ -31,7 +33,7 @@ def code_invalid() -> NoCaller:
 
 
 def is_invited(state: MarketState, device_id: str) -> bool:
-    """Return whether the id of a device comes from an invitation of this market, and not from a JWT."""
+    """Return whether the id of a device comes from an invitation or key of this market, and not from a JWT."""
     return market_of_id(device_id) == state.market_id
 
 
@@ -42,7 +44,7 @@ def find_device(state: MarketState, device_id: str, wall_us: int) -> snapshot_pb
 
 
 def devices_of(state: MarketState, person_id: str, wall_us: int) -> list[access_pb.Device]:
-    """Return a person's open invitations and invited devices, the oldest first."""
+    """Return a person's open invitations, invited devices and keys, the oldest first."""
     found = (find_device(state, device_id, wall_us) for device_id in state.access.ids_of(person_id))
     return [kept.device for kept in found if kept is not None]
 
@@ -108,6 +110,27 @@ def invitation_ended() -> WrongState:
     """Return the error for a repeated request whose invitation is no longer open."""
     text = "the invitation of this request_id was used, has expired or was ended: for a new one, send a new request_id"
     return WrongState("INVITATION_ENDED", text)
+
+
+@decides(commands.CreateKey)
+def create_key(state: MarketState, request: commands.CreateKey, context: Context) -> str:
+    """Add a client's key, or replace the key of a courier's tracker."""
+    person_id, wall_time = request.person_id, timestamp(request.wall_us)
+    kind = access_pb.DEVICE_KIND_TRACKER_KEY if request.for_tracker else access_pb.DEVICE_KIND_CLIENT_KEY
+    earlier = [one.device_id for one in devices_of(state, person_id, request.wall_us) if one.kind == kind]
+    if len(earlier) >= MAX_CLIENT_KEYS:
+        raise WrongState("TOO_MANY_KEYS", f"you have {MAX_CLIENT_KEYS} keys: revoke one of them first")
+    device = access_pb.Device(
+        device_id=request.device_id,
+        person_id=person_id,
+        kind=kind,
+        roles=["courier" if request.for_tracker else "client"],
+        sign_in_time=wall_time,
+    )
+    context.add(key_created=events_pb.KeyCreated(device=device, token_hash=request.token_hash))
+    if request.for_tracker and earlier:
+        context.add(signed_out=events_pb.SignedOut(person_id=person_id, device_id=earlier[0], wall_time=wall_time))
+    return request.device_id
 
 
 @decides(commands.RenewToken)

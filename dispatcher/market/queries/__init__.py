@@ -62,6 +62,7 @@ from dispatcher.market.queries.people import (
     held_pay,
     is_free,
     is_signed_out,
+    is_tracker,
     logged_position_times_us,
     logged_positions_e7,
     new_couriers,
@@ -78,6 +79,7 @@ from dispatcher.market.queries.people import (
     rating_book,
     reviews,
     score_rules,
+    works_since,
 )
 from dispatcher.market.queries.policy_and_zones import (
     announced_policy,
@@ -139,6 +141,7 @@ __all__ = [
     "is_free",
     "is_open_offer",
     "is_signed_out",
+    "is_tracker",
     "job",
     "jobs",
     "late_reports",
@@ -178,6 +181,7 @@ __all__ = [
     "used_roads",
     "visit",
     "waiting_jobs",
+    "works_since",
     "zones",
     "zones_geojson",
     "zones_version",

@@ -283,6 +283,14 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
     return any(row.courier_id == courier_id and not row.needs_operator and micros(row.time) > since_us for row in kept)
 
 
+def works_since(market: Market, courier_id: str, time_us: int) -> bool:
+    """Return whether a courier is online, and has been since a market time."""
+    found = market.state.couriers.get(courier_id)
+    return (
+        found is not None and found.state != courier_pb.COURIER_STATE_OFFLINE and micros(found.online_time) <= time_us
+    )
+
+
 # --- Devices. Their times are wall-clock times in microseconds.
 
 
@@ -294,6 +302,12 @@ def find_device(market: Market, device_id: str, wall_us: int) -> snapshot_pb.Kep
 def devices(market: Market, person_id: str, wall_us: int) -> list[access_pb.Device]:
     """Return a person's open invitations and invited devices, the oldest first."""
     return access.devices_of(market.state, person_id, wall_us)
+
+
+def is_tracker(market: Market, device_id: str) -> bool:
+    """Return whether a device is a courier's tracker app, which sends positions and shows nothing."""
+    kept = market.state.access.devices.get(device_id)
+    return kept is not None and kept.device.kind == access_pb.DEVICE_KIND_TRACKER_KEY
 
 
 def has_invited_device(market: Market, role: str, wall_us: int) -> bool:

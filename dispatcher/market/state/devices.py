@@ -1,4 +1,4 @@
-"""The invitations, invited devices and sign-outs of a market.
+"""The invitations, invited devices, keys and sign-outs of a market.
 
 All times here are wall-clock times in microseconds since the Unix epoch, because tokens expire by the wall clock.
 """
@@ -10,12 +10,15 @@ from dataclasses import dataclass, field
 from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.times import DAY_US, micros
+from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
 # A device that has not renewed its token for this long needs a new invitation.
 SESSION_US = 30 * DAY_US
 # How long the market remembers a person's sign-outs after the last one: longer than providers keep a session.
 SIGN_OUTS_KEPT_US = 400 * DAY_US
+# The kinds of devices that never expire.
+KEYS = access_pb.DEVICE_KIND_CLIENT_KEY, access_pb.DEVICE_KIND_TRACKER_KEY
 
 
 def device_key(secret: bytes, person_id: str, device_id: str) -> bytes:
@@ -25,7 +28,7 @@ def device_key(secret: bytes, person_id: str, device_id: str) -> bytes:
 
 @dataclass(slots=True)
 class Access:
-    """``devices``: invitations and invited devices by id. ``sign_outs``: the sign-outs of JWTs by person."""
+    """``devices``: invitations, invited devices and keys by id. ``sign_outs``: the sign-outs of JWTs by person."""
 
     devices: dict[str, snapshot_pb.KeptDevice] = field(default_factory=dict)
     sign_outs: dict[str, snapshot_pb.SignOuts] = field(default_factory=dict)
@@ -37,9 +40,9 @@ class Access:
     signed_out_keys: dict[bytes, int] = field(default_factory=dict)
 
     def device(self, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
-        """Return an invitation or invited device, or None if it has ended."""
+        """Return an invitation, invited device or key, or None if it has ended."""
         kept = self.devices.get(device_id)
-        return kept if kept is not None and wall_us < micros(kept.device.expire_time) else None
+        return kept if kept and (kept.device.kind in KEYS or wall_us < micros(kept.device.expire_time)) else None
 
     def ids_of(self, person_id: str) -> list[str]:
         """Return the ids of a person's invitations and invited devices, the oldest first. Some may have expired."""

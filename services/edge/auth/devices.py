@@ -22,7 +22,7 @@ from gig.v1.bus_pb2 import SessionRequest, SessionResponse
 from gig.v1.job_service_pb2 import GetTrackingLinkResponse
 from services.calls.access import PRIVILEGED
 from services.calls.caller import ALL_MARKETS, CLIENT, COURIER, EDGE, REPRESENTATIVE, Caller
-from services.calls.device_tokens import CODE, device_of, is_genuine
+from services.calls.device_tokens import CODE, KEY_PREFIXES, device_of, is_genuine
 from services.calls.errors import FailedCall
 
 # Passes a request to a market. Raises KeyError for an unknown market.
@@ -95,11 +95,14 @@ class Devices:
             await self.check(market_id, caller)
 
     async def sign_out(self, caller: Caller) -> None:
-        """Sign out the caller's device in all of their markets."""
-        for market_id in self._markets_of(caller):
-            with suppress(NoCaller):  # it is signed out already
+        """Sign out the caller's device in all of their markets that respond. One that is away holds up no other."""
+
+        async def leave(market_id: str) -> None:
+            with suppress(DispatchError, FailedCall):
                 await self._ask(market_id, SessionRequest(sign_out=True), caller)
             self._checked.pop((market_id, caller), None)
+
+        await asyncio.gather(*map(leave, self._markets_of(caller)))
 
     async def _ask(self, market_id: str, request: SessionRequest, caller: Caller) -> SessionResponse:
         """Raise a refusal as NoCaller, also if it has come over the bus."""
@@ -139,7 +142,16 @@ class Devices:
         self._charge(token[: len(CODE)] + device_id)
         found = await self._ask(market_id, request, EDGE)
         roles, markets = tuple(found.roles), frozenset({market_id})
-        caller = Caller(roles[0], found.person_id, found.expires_s, roles, markets, device_id, found.signed_in_s)
+        caller = Caller(
+            roles[0],
+            found.person_id,
+            found.expires_s,
+            roles,
+            markets,
+            device_id,
+            found.signed_in_s,
+            is_key=token.startswith(KEY_PREFIXES),
+        )
         self._callers[found.token] = caller
         if len(self._callers) > MAX_CACHED:
             self._callers.popitem(last=False)

@@ -119,10 +119,17 @@ def _devices(request: web.Request) -> Devices:
     return devices
 
 
+def _without_key(caller: Caller) -> Caller:
+    """Return the caller of a browser's session. Raises NoCaller for a key."""
+    if caller.is_key:
+        raise NoCaller("TOKEN_INVALID", "a key is for programs, and signs no browser in: ask for an invitation")
+    return caller
+
+
 async def _holder_of_cookie(request: web.Request, token: str) -> Caller:
     """Return the caller of a cookie's token. Renew an invited device's token in the second half of its life."""
     if not token.startswith(TOKEN):
-        return await request.app[ADMISSION].caller(token)
+        return _without_key(await request.app[ADMISSION].caller(token))
     with suppress(NoCaller):  # an expired token can be renewed
         caller = await _devices(request).caller(token)
         if caller.seconds_left() > TOKEN_LIFE_S / 2:
@@ -227,7 +234,7 @@ async def sign_in(request: web.Request) -> web.Response:
         token = token_of_code
     if token.startswith(CODE):
         token, _ = await _devices(request).renew(token)
-    viewer = await request.app[ADMISSION].caller(token)
+    viewer = _without_key(await request.app[ADMISSION].caller(token))
     await _devices(request).check(market_named(request), viewer)
     response = _session_response(request, viewer)
     cookies.clear(request, response)
@@ -266,7 +273,7 @@ async def issue_token(request: web.Request) -> web.Response:
 
 async def issue_code(request: web.Request) -> web.Response:
     """Return a one-time code that signs a browser in as the caller. Raises NoCaller."""
-    caller = caller_of(request)
+    caller = _without_key(caller_of(request))
     header = request.headers.get(AUTHORIZATION)
     token = cookies.TOKEN.read(request) if header is None else header.split()[-1]
     code = request.app[LOGIN_CODES].issue(caller.principal, token)
@@ -276,7 +283,7 @@ async def issue_code(request: web.Request) -> web.Response:
 async def sign_out(request: web.Request) -> web.Response:
     """Sign out the viewer's device, and delete its cookies. The browser is signed out even if a market is away."""
     if (viewer := viewer_of(request)) is not None:
-        with suppress(DispatchError, FailedCall, TimeoutError):
+        with suppress(TimeoutError):
             async with asyncio.timeout(SIGN_OUT_S):
                 await _devices(request).sign_out(viewer)
     response = _session_response(request, None)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import NoCaller
@@ -9,6 +11,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.people.devices import signed_out, token_of
+from dispatcher.market.state.devices import KEYS
 from gig.v1 import access_service_pb2 as pb
 from gig.v1 import bus_pb2 as bus_pb
 from services.calls import device_tokens
@@ -111,10 +114,12 @@ def _session(market: Market, token: str) -> bus_pb.SessionResponse:
     kept = queries.find_device(market, device_of(token), wall_us())
     if kept is None:
         raise signed_out()
+    issued_s, is_key = micros(token_of(kept, hash_of(token)).issue_time) / SECOND, kept.device.kind in KEYS
     return bus_pb.SessionResponse(
         token=token,
         person_id=kept.device.person_id,
         roles=kept.device.roles,
-        signed_in_s=micros(kept.device.sign_in_time) / SECOND,
-        expires_s=micros(token_of(kept, hash_of(token)).issue_time) / SECOND + TOKEN_LIFE_S,
+        # A key is no sign-in, so it can never ask for erasure.
+        signed_in_s=0 if is_key else micros(kept.device.sign_in_time) / SECOND,
+        expires_s=math.inf if is_key else issued_s + TOKEN_LIFE_S,
     )

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import micros
 from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.log import proof_files
@@ -130,6 +131,11 @@ class CourierService:
 
     async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
         served, courier_id, batch = self._served, call.request.courier_id, call.request.locations
+        if from_tracker := queries.is_tracker(served.market, call.caller.device_id):
+            # A tracker knows nothing of shifts, and sends what it has stored in the courier's own time too.
+            taken_us = micros(batch.start_time) + served.positions.clock_offset_us(courier_id)
+            if not queries.works_since(served.market, courier_id, taken_us):
+                return pb.ReportLocationsResponse()
         served.positions.record_contact(courier_id)
         queries.courier(served.market, courier_id)  # raises NotFound
         if not queries.accepts_positions(served.market, courier_id):
@@ -138,7 +144,7 @@ class CourierService:
         ignored: list[pb.RefusedPositions] = []
         number = queries.courier_number(served.market, courier_id)
         served.positions.intake.add(
-            PendingBatch(number, batch, served.clock.now() // 1000, refusals.append, ignored.append)
+            PendingBatch(number, batch, served.clock.now() // 1000, refusals.append, ignored.append, from_tracker)
         )
         served.positions.intake.drain()
         if refusals and not refusals[0].accepted:

@@ -91,7 +91,8 @@ class PendingBatch:
 
     ``received_ms``: time of arrival, in Unix milliseconds of the market's clock. ``refuse``: called if some or all
     positions are invalid. ``ignore``: called with the valid positions if they do not change the courier's known
-    position.
+    position. ``from_tracker``: a tracker app sent it. Such an app sends stored positions one by one, so their age says
+    nothing about the device's clock.
     """
 
     courier_number: int
@@ -99,6 +100,7 @@ class PendingBatch:
     received_ms: int
     refuse: Refuse
     ignore: Ignore | None = None
+    from_tracker: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,7 +226,7 @@ class LocationIntake:
             batch = item.batch
             if batch.HasField("client_time"):
                 clocks.read(item.courier_number, batch.client_time.ToMilliseconds(), item.received_ms)
-            elif batch.HasField("start_time"):
+            elif batch.HasField("start_time") and not item.from_tracker:
                 clocks.observe(item.courier_number, newest_ms, item.received_ms)
         after = np.fromiter(
             # Without a start_time, the times already follow the server's clock.
@@ -276,7 +278,7 @@ class LocationIntake:
             return
         invalid = np.logical_or.reduceat(violations != 0, columns.starts).tolist()
         for item, is_invalid in zip(columns.items, invalid, strict=True):
-            if is_invalid:
+            if is_invalid or item.from_tracker:
                 continue
             if item.courier_number in stale:
                 self._outcomes.unused(item.courier_number, {STALE: len(item.batch.latitudes)}, item.received_ms)

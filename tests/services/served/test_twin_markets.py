@@ -10,6 +10,7 @@ import zipfile
 from collections import Counter
 from contextlib import aclosing, suppress
 from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -55,7 +56,7 @@ surge = { balance = 0.0, sensitivity = 5.0, tick = "10s" }
 client_limits.trusted_jobs = 50
 """
 # Ids, links and page tokens are random, or keyed with the market's secret.
-OPAQUE = re.compile(r'market-\d+(-[a-z2-7]{16}(\.[0-9a-f]{24})?)?|erased-[0-9a-f]{16}|(?<=page_token: ")[\w-]{22,}')
+OPAQUE = re.compile(r'market-\d+(-[a-z2-7]{16}([._][0-9a-f]{24,})?)?|erased-[0-9a-f]{16}|(?<=page_token: ")[\w-]{22,}')
 
 
 def near(random: Random, degrees: float) -> LatLng:
@@ -72,7 +73,7 @@ class Twin:
         self._seen: list[str] = []
         self._jobs: list[str] = []
         self._watches: list[asyncio.Task[list[str]]] = []
-        self._latest = {"series_id": "none", "decision_id": "none", "change_id": "none"}
+        self._latest = {"series_id": "none", "decision_id": "none", "change_id": "none", "device_id": "none"}
 
     async def run(self, steps: int) -> list[str]:
         """Return everything that the client and the vendor have seen, with a number for each opaque value."""
@@ -199,7 +200,7 @@ class Twin:
             return None
         self.succeeded.add(path.partition("/")[2])
         self._seen.append(f"{path}: {response}")
-        self._latest.update(re.findall(r'\b(series_id|decision_id|change_id): "(.+)"', str(response)))
+        self._latest.update(re.findall(r'\b(series_id|decision_id|change_id|device_id): "(.+)"', str(response)))
         return response
 
     def _call(self, path: str, role: str, **fields: Any) -> Call[Any]:
@@ -238,8 +239,10 @@ async def _rest_of(watch: Any) -> list[str]:
 @pytest.mark.sampled
 @pytest.mark.parametrize("preset", ["eager", *policy.operator_presets()])
 async def test_clients_see_the_same_wherever_idle_couriers_are_in_their_cells(
-    pool, postgres, tmp_path_factory, size, preset
+    pool, postgres, tmp_path_factory, size, preset, monkeypatch
 ) -> None:
+    now_ns = time.time_ns()  # keys show the wall clock
+    monkeypatch.setattr("services.worker.host.sign_outs.time", SimpleNamespace(time_ns=lambda: now_ns))
     chosen = policy.parse(EAGER, "test") if preset == "eager" else policy.load(preset)
     seen, events = [], []
     for number in range(2):

@@ -141,6 +141,7 @@ async def test_a_representative_gets_no_page_with_live_data(desk: Desk) -> None:
     assert {path for path in allowed if not path.startswith("session")} == {
         *("healthz", "readyz", "openapi.json", "live/markets", "live/map", "live/tiles/{version}/{zoom}/{x}/{y}"),
         "track/job",  # only with the secret of a tracking link
+        "osmand/{key}",  # only with the key of a tracker
     }
 
 

@@ -211,6 +211,10 @@ def request_by(role: str, path: str, person: str, known: dict[str, str]) -> Any:
     """Return a valid request about ``person`` in the field in which callers of this role name themselves."""
     if (path, role) == ("JobService/ListJobs", "vendor"):
         return job_pb.ListJobsRequest(vendor_id=person)
+    if path == "AccessService/CreateKey":
+        return access_pb.CreateKeyRequest(request_id="cross", person_id=person, for_tracker=role == "courier")
+    if path == "AccessService/SignOut" and role != "operator":
+        return access_pb.SignOutRequest(request_id="cross", person_id=person, device_id="x")
     return request_about(path, person, known)
 
 

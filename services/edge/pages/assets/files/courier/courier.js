@@ -17,6 +17,7 @@ import * as outbox from "/assets/courier/outbox.js";
 import * as shift from "/assets/courier/shift.js";
 import { endLabel, laterVisit, visitCard, visitControls, visitsOf, wrongCodeCard } from "/assets/courier/stops.js";
 import { stuckCard } from "/assets/courier/stuck_reports.js";
+import { trackerSection } from "/assets/courier/tracker.js";
 import { inMarket, marketInAddress } from "/assets/shared/calls.js";
 import { openCapacity } from "/assets/shared/capacity.js";
 import { $, attempting, button, el, icon, iconButton, showItems } from "/assets/shared/elements.js";
@@ -402,6 +403,7 @@ async function start() {
   localStorage.setItem(`courier ${marketInAddress()}`, courierId);
   await (opening || open(courierId));
   if (shift.isWatching) return startWatching();
+  $("leave").before(trackerSection(courierId));
   document.head.append(el("link", { rel: "manifest", href: inMarket("/courier.webmanifest") }));
   navigator.serviceWorker?.register("/courier.js", { scope: "/courier" });
   shift.connect();

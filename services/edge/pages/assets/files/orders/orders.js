@@ -3,6 +3,7 @@ import { changeSentence } from "/assets/orders/edit.js";
 import { DELIVERY } from "/assets/orders/fields.js";
 import { openEditForm, openOrderForm, trackingField } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
+import { programSection } from "/assets/orders/program.js";
 import { ask, feed, loadMarket, requestId } from "/assets/shared/calls.js";
 import {
   $,
@@ -266,6 +267,7 @@ $("order-tools").prepend(
   button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: load }), { class: "primary", icon: "add" }),
   button(gettext("Import"), () => openImport({ clientId, onImported: load }), { icon: "upload" }),
 );
+$("main").append(programSection(clientId));
 $("search").addEventListener("input", show);
 $("more").addEventListener("click", () => {
   endedCount += PAGE;

@@ -1,0 +1,99 @@
+"""Accept positions from tracker apps in the OsmAnd protocol, as calls of ReportLocations.
+
+These apps repeat a request until it succeeds, and hold back all later positions meanwhile. So a position that can never
+be used gets the status 200. The key is in the address, because apps store their own id with each position that waits.
+"""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any
+from urllib.parse import parse_qsl
+
+from aiohttp import hdrs, web
+from google.protobuf.message import Message
+from google.protobuf.timestamp_pb2 import Timestamp
+from google.rpc import code_pb2
+
+from dispatcher.core.errors import InvalidField, NoCaller
+from dispatcher.core.times import timestamp
+from gig.v1 import courier_service_pb2 as pb
+from services.calls.caller import ME
+from services.calls.device_tokens import TRACKER_KEY
+from services.calls.methods import METHOD_TABLE
+from services.edge.admit import NO_ORIGIN
+from services.edge.connect.methods import LARGEST_BODY, Backend
+from services.edge.http.requests import body_of, response_of
+from services.edge.limits.limits import overloads
+from services.edge.serve import ContractMethod, ServedCall
+
+METHOD = METHOD_TABLE["CourierService/ReportLocations"]
+# A larger Unix time is in milliseconds. As seconds it would be after the year 5000.
+MOST_SECONDS = 1e11
+
+
+def routes(backend: Backend) -> list[web.RouteDef]:
+    """Return the routes of GET and POST /osmand/KEY."""
+    handle = Trackers(backend).handle
+    return [web.route(method, "/osmand/{key}", handle) for method in (hdrs.METH_GET, hdrs.METH_POST)]
+
+
+class Trackers:
+    def __init__(self, backend: Backend) -> None:
+        self._admission, self._contract = backend.admission, ContractMethod(METHOD, backend.worker, backend.admission)
+        self._metrics, self._overloads = backend.metrics.method(METHOD.path), overloads()
+
+    async def handle(self, request: web.Request) -> web.Response:
+        """Serve one position. The response is the same in and outside a shift."""
+        served = ServedCall(METHOD.path, self._metrics, self._admission.limits.slow_refusals)
+        code: int = code_pb2.CANCELLED
+        try:
+            await self._report(request)
+            code, response = code_pb2.OK, web.Response(headers={hdrs.CACHE_CONTROL: "no-store"})
+        except Exception as error:
+            failure = await served.status_of(error)
+            code, response = failure.code, response_of(failure, error)
+        finally:
+            served.ended(code)
+        if code == code_pb2.INVALID_ARGUMENT:
+            response.set_status(200)
+        return response
+
+    async def _report(self, request: web.Request) -> None:
+        key, devices = request.match_info["key"], self._admission.devices
+        if devices is None or not key.startswith(TRACKER_KEY):
+            raise NoCaller("TOKEN_INVALID", "this is not the address of a tracker: copy it from the courier's page")
+        caller = await devices.caller(key)
+        if self._admission.overloaded(METHOD, caller):
+            raise next(self._overloads)
+        body = await body_of(request, LARGEST_BODY)
+        await self._contract.respond(caller, NO_ORIGIN, body, None, partial(read, dict(request.query)))
+
+
+def read(query: dict[str, str], _kind: type[Message], body: bytes) -> pb.ReportLocationsRequest:
+    """Return the position in a query, a form or JSON. Speed and all other values are ignored. Raises InvalidField."""
+    try:
+        if body.lstrip().startswith(b"{"):
+            values = json.loads(body)["location"]
+            latitude, longitude = values["coords"]["latitude"], values["coords"]["longitude"]
+        else:
+            values = query | dict(parse_qsl(body.decode()))
+            latitude, longitude = values["lat"], values["lon"]
+        batch = pb.LocationBatch(
+            latitudes=[float(latitude)], longitudes=[float(longitude)], start_time=_time(values["timestamp"])
+        )
+    except (LookupError, TypeError, ValueError, OverflowError, RecursionError):
+        raise InvalidField("location", "needs lat, lon and timestamp, or in JSON coords and timestamp") from None
+    return pb.ReportLocationsRequest(courier_id=ME, locations=batch)
+
+
+def _time(value: Any) -> Timestamp:
+    """Return a time that is given in Unix seconds or milliseconds, or in ISO 8601, by default in UTC."""
+    try:
+        number = float(value)
+    except ValueError:
+        moment = datetime.fromisoformat(value)
+        number = moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+    return timestamp(round(number if number > MOST_SECONDS else number * 1000) * 1000)

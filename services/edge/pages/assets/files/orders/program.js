@@ -1,0 +1,33 @@
+// The section of /orders in which a shop connects its own program.
+import { copyField, el, field } from "/assets/shared/elements.js";
+import { keySection } from "/assets/shared/keys.js";
+import { gettext } from "/assets/shared/language.js";
+
+const example = (key) =>
+  [
+    `curl ${location.origin}/gig.v1.JobService/ListJobs`,
+    `-H 'authorization: Bearer ${key}'`,
+    "-H 'content-type: application/json'",
+    `-d '{"clientId": "(me)"}'`,
+  ].join(" \\\n  ");
+
+/** Create the section. ``more``: elements that follow the keys. */
+export function programSection(clientId, ...more) {
+  const section = keySection({
+    personId: clientId,
+    title: gettext("Your own program"),
+    text: gettext(
+      "With a key, your web shop or till places and reads orders in your name. It works until you revoke it.",
+    ),
+    action: gettext("Create a key"),
+    explain: (key) => [
+      copyField(gettext("Key"), key),
+      field(
+        gettext("Try it: this command lists your orders"),
+        el("textarea", { class: "command", readonly: true, rows: 8 }, example(key)),
+      ),
+    ],
+  });
+  section.lastChild.append(...more);
+  return section;
+}

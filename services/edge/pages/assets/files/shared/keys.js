@@ -1,0 +1,66 @@
+// A folded section in which a person makes and revokes keys.
+import { ask, requestId } from "/assets/shared/calls.js";
+import { attempting, button, el, errorLine, openDialog } from "/assets/shared/elements.js";
+import { shortTime } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+
+/** ``action``: the text of the button that makes a key. ``explain(key)``: returns the elements that show a new key. */
+export function keySection({ personId, forTracker = false, title, text, action, explain }) {
+  const wanted = forTracker ? "DEVICE_KIND_TRACKER_KEY" : "DEVICE_KIND_CLIENT_KEY";
+  const list = el("ul", { class: "keys stack", hidden: true });
+  const error = errorLine();
+  const load = async () => {
+    const { devices = [] } = await ask("AccessService/ListDevices", { personId });
+    list.replaceChildren(...devices.filter(({ kind }) => kind === wanted).map((key) => keyItem(key, load)));
+    list.hidden = !list.children.length;
+  };
+  const create = attempting(error, async () => {
+    const { key } = await ask("AccessService/CreateKey", { requestId: requestId(), personId, forTracker });
+    const warning = el("p", { class: "notice warn" }, gettext("You see this only once. Keep it secret."));
+    openDialog(title, el("div", { class: "stack" }, warning, ...explain(key)));
+    await load();
+  });
+  const section = el(
+    "details",
+    { class: "card", ontoggle: attempting(error, () => section.open && load()) },
+    el("summary", {}, title),
+    el(
+      "div",
+      { class: "stack" },
+      el("p", {}, text),
+      list,
+      error,
+      el("div", { class: "buttons" }, button(action, create, { icon: "add" })),
+    ),
+  );
+  return section;
+}
+
+function keyItem({ personId, deviceId, signInTime, seenTime }, onRevoked) {
+  const name = gettext("Created: {time}", { time: shortTime(signInTime) });
+  const confirm = () => {
+    const error = errorLine();
+    const request = { requestId: requestId(), personId, deviceId };
+    const revoke = attempting(error, async () => {
+      await ask("AccessService/SignOut", request);
+      await onRevoked();
+      dialog.close();
+    });
+    const dialog = openDialog(
+      gettext("Revoke this access?"),
+      [
+        el("p", {}, gettext("The program or app that uses it stops working at once.")),
+        error,
+        el("div", { class: "buttons end" }, button(gettext("Revoke"), revoke, { class: "danger" })),
+      ],
+      "narrow",
+    );
+  };
+  const used = seenTime && el("p", { class: "quiet" }, gettext("Last used: {time}", { time: shortTime(seenTime) }));
+  return el(
+    "li",
+    { class: "buttons" },
+    el("div", {}, name, used),
+    button(gettext("Revoke"), confirm, { class: "small" }),
+  );
+}
