@@ -23,7 +23,7 @@ from gig.v1 import courier_service_pb2 as pb
 from services.calls.caller import ME
 from services.calls.device_tokens import TRACKER_KEY
 from services.calls.methods import METHOD_TABLE
-from services.edge.admit import NO_ORIGIN
+from services.edge.connect.encodings import origin_of
 from services.edge.connect.methods import LARGEST_BODY, Backend
 from services.edge.http.requests import body_of, response_of
 from services.edge.limits.limits import overloads
@@ -69,7 +69,7 @@ class Trackers:
         if self._admission.overloaded(METHOD, caller):
             raise next(self._overloads)
         body = await body_of(request, LARGEST_BODY)
-        await self._contract.respond(caller, NO_ORIGIN, body, None, partial(read, dict(request.query)))
+        await self._contract.respond(caller, origin_of(request), body, None, partial(read, dict(request.query)))
 
 
 def read(query: dict[str, str], _kind: type[Message], body: bytes) -> pb.ReportLocationsRequest:

@@ -164,6 +164,20 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
                 await rider.job(job_id)
 
 
+async def test_a_tracker_reaches_its_market_and_no_trace_or_log_holds_its_key(
+    cluster: LocalCluster, collector: Collector
+) -> None:
+    edge = cluster.edges["edge-1"]
+    async with aiohttp.ClientSession(f"http://127.0.0.1:{edge.http_port}") as http:
+        request = {"requestId": "tracker", "personId": "tom", "forTracker": True}
+        headers = dict(bearer(cluster.wallet.token("courier", "tom")))
+        key = (await (await http.post("/api/AccessService/CreateKey", json=request, headers=headers)).json())["key"]
+        sent = await http.get(f"/osmand/{key}?lat=1&lon=1&timestamp=1700000000", headers={"traceparent": TRACEPARENT})
+        assert (sent.status, await sent.text()) == (200, "")
+    spans = [await collector.span(scope, "CourierService/ReportLocations") for scope in ("gig.edge", "gig.worker")]
+    assert key[-48:] not in f"{spans} {edge.output.read_text('utf-8')}"
+
+
 async def read_to_the_end(stream: Any) -> None:
     while await stream.read() is not grpc.aio.EOF:
         pass
