@@ -138,7 +138,8 @@ def _explain_offer(
         _add_input(decision, "pickup_distance", offer.pickup_distance_metres, "m")
         _add_input(decision, "couriers_considered", offer.reason.couriers_considered, "couriers")
         _add_input(decision, "couriers_eligible", offer.reason.couriers_eligible, "couriers")
-        _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
+        if not offer.assigned:
+            _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
         decision.sentence = sentences.offer(offer, language)
         return
     offered = next(offered for offered in offer.jobs if offered.job_id == key.job_id)

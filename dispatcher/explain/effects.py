@@ -63,6 +63,8 @@ def _reservation_answered(body: events_pb.ReservationAnswered, words: Narrator) 
 def _offer_made(body: events_pb.OfferMade | events_pb.ReservationOffered, words: Narrator) -> str:
     offer = body.offer
     jobs = words.jobs(offered.job_id for offered in offer.jobs)
+    if offer.assigned:
+        return words.gettext("{courier} is assigned {jobs}.", courier=offer.courier_id, jobs=jobs)
     return words.gettext(
         "{courier} gets an offer of {jobs} for {pay}.", courier=offer.courier_id, jobs=jobs, pay=offer.pay
     )

@@ -212,6 +212,8 @@ def _why_not_chosen(body: events_pb.RoundSettled, opened: Round, job: int, numbe
     """Explain why a courier who was compared did not get the job."""
     chosen = body.assigned_numbers[job]
     if chosen == number:
+        if any(proposal.courier_number == number for proposal in body.proposals):
+            return "The round proposed you for the job. An operator decides who gets it."
         return "You were chosen, but the job or your availability changed before the round ended."
     other = next((index for index, assigned in enumerate(body.assigned_numbers) if assigned == number), None)
     if body.matcher:

@@ -354,16 +354,26 @@ def _with_fault(message: str, body: pb.JobCancelled | pb.JobReleased | pb.JobFai
 
 # --- Offers
 
+_CONFIRMATIONS = {
+    courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} confirmed the job."),
+    courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} handed the job back."),
+    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} did not confirm the job in time."),
+}
+
 
 def made(body: pb.OfferMade, words: Narrator) -> str:
     offer, count = body.offer, body.offer.wave_size or body.offer.reason.couriers_eligible
     message = N_("{courier} got an offer for {pay}, {away} from the pickup: {why}.")
-    if offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
+    if offer.assigned:
+        message = N_("The job was assigned to {courier}, {away} from the pickup: {why}.")
+    elif offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
         message = N_("{courier} was chosen by an operator, for {pay} and {away} from the pickup.")
     elif len(offer.jobs) > 1:
         message = N_("{courier} got an offer of {count} jobs for {pay}, {away} from the pickup: {why}.")
     if offer.wave_size:
         why = N_("one of {count} couriers who got it at once")
+    elif offer.intervention_decision_id:
+        why = N_("chosen by an operator")
     elif offer.reservation_offer_id:
         why = N_("the courier had reserved the job")
     elif offer.HasField("first_accept_time"):
@@ -381,7 +391,7 @@ def made(body: pb.OfferMade, words: Narrator) -> str:
 def answered(body: pb.OfferAnswered, words: Narrator) -> str:
     if body.why.code == types_pb.REASON_CODE_AGREED_WITH_OPERATOR:
         return words.gettext("{courier} has the job, as agreed with the operator.", courier=body.courier_id)
-    return answer(_ANSWERS.get(body.outcome), body, words)
+    return answer((_CONFIRMATIONS if body.assigned else _ANSWERS).get(body.outcome), body, words)
 
 
 def answer(message: str | None, body: pb.OfferAnswered | pb.ReservationAnswered, words: Narrator) -> str:

@@ -9,6 +9,7 @@ from dispatcher.core.times import micros
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
+from dispatcher.market.rounds.assigned import check_reason
 from dispatcher.market.rounds.offers import accept, answered, other_offers, with_plan, withdrawal
 from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
 from dispatcher.market.shared.job_checks import check_at_most
@@ -137,6 +138,7 @@ def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Conte
     elif answer.answer == courier_pb.ANSWER_ACCEPT:
         _accept_if_possible(state, offer, request, context)
     else:
+        check_reason(state.couriers[offer.courier_id].hourly_wage, "answer.reason", answer.reason)
         context.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
     return offer.offer_id
 

@@ -111,7 +111,8 @@ class Driver:
         self._market, self._chores = market, chores
         self._window_us = start_us
         self._first_round = True
-        # The participants of the last round and the counts of its filters, if it had no eligible pair.
+        # The participants of the last round and the counts of its filters, if it had no eligible pair; or its
+        # participants and choices, if it only proposed.
         self._futile: Hashable = None
         self._check_us = 0
         self._presence = Presence()
@@ -274,14 +275,23 @@ class Driver:
         """Return the events of a solved round: its record and its offers. ``on_failure``: as for ``Market.settle``.
 
         A round without any eligible pair has no events if it repeats the one before. Otherwise a job that nobody can
-        serve would let the log grow for ever.
+        serve would let the log grow for ever. The same holds for a round that only repeats its proposals.
         """
         candidates, before, self._futile = assignment.candidates, self._futile, None
         if not candidates.courier.size and not candidates.truncated.size:
             self._futile = round_.job_ids, round_.numbers.tobytes(), round_.set_aside, candidates.removed.tobytes()
             if self._futile == before:
                 return []
-        return self._market.settle(round_, assignment, now_us, on_failure)
+        events = self._market.settle(round_, assignment, now_us, on_failure)
+        if len(events) == 1 and (body := events[0].round_settled).proposals and not body.truncated_job_ids:
+            proposed = frozenset(
+                (one.courier_number, one.jobs_sequence, *sorted(one.job_ids)) for one in body.proposals
+            )
+            planned = frozenset(zip(body.planned_job_ids, body.planned_numbers, strict=True))
+            self._futile = round_.job_ids, round_.numbers.tobytes(), proposed, planned
+            if self._futile == before:
+                return []
+        return events
 
     def _window_end_us(self) -> int:
         return self._window_us if self._first_round else self._window_us + self._market.state.batch_window_us

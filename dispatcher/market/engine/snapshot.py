@@ -72,6 +72,7 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.reservation_offers.extend(state.reservation_offers.values())
     saved.queued_job_ids.extend(state.queue)
     saved.truncated_job_ids.extend(state.truncated)
+    saved.proposals.extend(state.proposals)
     saved.planned_job_ids.extend(state.planned)
     saved.planned_numbers.extend(state.planned.values())
     saved.interrupted.extend([*state.interrupted.values(), *state.reported_late.values()])
@@ -91,7 +92,11 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     for job_id, excluded in state.exclusions.items():
         for courier_id, exclusion in excluded.items():
             saved.exclusions.add(
-                job_id=job_id, courier_id=courier_id, until=timestamp(exclusion.until_us), times=exclusion.times
+                job_id=job_id,
+                courier_id=courier_id,
+                until=timestamp(exclusion.until_us),
+                times=exclusion.times,
+                unconfirmed=exclusion.unconfirmed,
             )
     for row in state.requests.values():
         saved.requests.add(request=row.request, time=timestamp(row.time_us), sequence=row.sequence)
@@ -226,6 +231,7 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     queued = sorted((micros(job.queue_time), job.job_id) for job in saved.jobs if job.HasField("queue_time"))
     state.queued_us = {job_id: at_us for at_us, job_id in queued}
     state.truncated = tuple(saved.truncated_job_ids)
+    state.proposals = [copied(proposal) for proposal in saved.proposals]
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     for interrupted in saved.interrupted:
         state.keep_job(copied(interrupted))
@@ -238,7 +244,7 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
             closed.courier_id, closed.outcome, micros(closed.time), tuple(closed.job_ids)
         )
     for excluded in saved.exclusions:
-        exclusion = Exclusion(micros(excluded.until), excluded.times)
+        exclusion = Exclusion(micros(excluded.until), excluded.times, excluded.unconfirmed)
         state.exclusions.setdefault(excluded.job_id, {})[excluded.courier_id] = exclusion
     for row in saved.requests:
         state.requests[row.request.call_key] = KeptRequest(row.request, micros(row.time), row.sequence)

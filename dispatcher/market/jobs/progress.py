@@ -57,6 +57,7 @@ from dispatcher.market.jobs.reports import (
     stop_report,
 )
 from dispatcher.market.payments.odometer import reach_of, trail_of
+from dispatcher.market.rounds.assigned import check_reason
 from dispatcher.market.shared.job_checks import check_open, held_job
 from dispatcher.market.shared.plausibility import facts, facts_of_choice, flag_progress
 from dispatcher.market.state.drafts import Drafts
@@ -362,6 +363,7 @@ def _give_up(
         )
         draft_failure(state, shorter or _with_last_wait(failed, state, job, report, waited_until_us), failed, drafts)
     else:
+        check_reason(state.couriers[job.courier_id].hourly_wage, "progress.reason", reason)
         why = Reason(code=types_pb.REASON_CODE_GAVE_UP)
         drafts.add(job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, why))
 

@@ -17,6 +17,7 @@ from dispatcher.market.job_model.lifecycle import Step, next_state, release
 from dispatcher.market.job_model.stops import FIRST, key_of, point_of
 from dispatcher.market.jobs.decide import place_again
 from dispatcher.market.reservations.steps import reserve_by_hand, take_reservation
+from dispatcher.market.rounds.assigned import mark_if_assigned
 from dispatcher.market.rounds.offers import (
     accept,
     fill_jobs_and_pay,
@@ -301,6 +302,7 @@ def draft_offer(
     fill_reserved_pickup(offer, state, state.courier_index[chosen.courier_id])
     offer.plan.extend(plan.stops)
     fill_tour(offer, state)
+    mark_if_assigned(offer, state)
     _fill_pickup_route(offer, state, jobs[0], context)
     if chosen.mode == AGREED:
         accept(state, offer, AGREED_WITH_OPERATOR, context.now_us, context)

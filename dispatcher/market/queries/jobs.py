@@ -10,12 +10,14 @@ from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
 from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine.market import Market
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.promises import patient_until_us
 from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import FIRST, StopKey, wanted_us
 from dispatcher.market.jobs import proofs
 from dispatcher.market.operations import assignments
 from dispatcher.market.rounds import waits
+from dispatcher.market.rounds.assigned import open_proposals
 from dispatcher.market.shared import client_limits as limits
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import ClosedOffer
@@ -96,6 +98,19 @@ def longest_waits(market: Market, count: int, before_us: int) -> list[tuple[int,
         for job_id, job in market.state.queue.items()
     )
     return heapq.nsmallest(count, (wait for wait in waits if wait[0] < before_us))
+
+
+def proposals(market: Market) -> Iterator[events_pb.Proposal]:
+    """Yield the choices of the last round that wait for an operator."""
+    return open_proposals(market.state)
+
+
+def unconfirmed_jobs(market: Market) -> Iterator[tuple[job_pb.Job, str]]:
+    """Yield the jobs that nobody has accepted yet, each with a courier who did not confirm its assignment."""
+    for job_id, couriers in market.state.exclusions.items():
+        missed = [courier_id for courier_id, exclusion in couriers.items() if exclusion.unconfirmed]
+        if missed and (job := market.state.jobs[job_id]).state in lifecycle.WAITING:
+            yield job, missed[-1]
 
 
 def planned_tours(market: Market, count: int) -> Iterator[lists_pb.PlannedTour]:

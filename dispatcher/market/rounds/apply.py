@@ -37,6 +37,9 @@ def round_settled(state: MarketState, event: Event) -> None:
     state.columns.move(body)
     state.truncated = tuple(body.truncated_job_ids)
     state.planned = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False))
+    state.proposals = body.proposals[:]
+    for proposal in state.proposals:
+        state.planned |= dict.fromkeys(proposal.job_ids, proposal.courier_number)
 
 
 def offer_made(state: MarketState, event: Event) -> None:
@@ -79,7 +82,8 @@ def offer_answered(state: MarketState, event: Event) -> None:
             else:
                 return_to_queue(state, job)
             if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
-                exclude_courier(state, offered.job_id, body.courier_id)
+                unconfirmed = body.assigned and body.outcome == courier_pb.OFFER_OUTCOME_TIMED_OUT
+                exclude_courier(state, offered.job_id, body.courier_id, unconfirmed=unconfirmed)
     _count_for_standing(state, body, len(offer.jobs))
     # A courier who declines is still waiting: the time since the last job keeps counting.
     refresh_courier(state, courier, state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None)
@@ -132,10 +136,10 @@ def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offe
     """Count an unanswered offer, or a declined job of the zone, against the courier's place in the zone's queue.
 
     A withdrawn offer does not count: the client cancelled the job, or the courier went offline. An offer also does not
-    count if another courier accepted its job first.
+    count if another courier accepted its job first, or if it is an assignment.
     """
     zone = state.queue_zone_of.get(body.courier_id)
-    if zone is None or body.outcome in (courier_pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):
+    if zone is None or body.assigned or body.outcome in (courier_pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):
         return
     silent = body.outcome == courier_pb.OFFER_OUTCOME_TIMED_OUT
     declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED and _starts_in(state, offer, zone)
@@ -152,11 +156,11 @@ def _starts_in(state: MarketState, offer: offer_pb.Offer, zone: str) -> bool:
 
 
 def _count_for_standing(state: MarketState, body: events_pb.OfferAnswered, jobs: int) -> None:
-    """Count the answer for rules on standing. Declined offers count only if the policy says so."""
+    """Count the answer for rules on standing. Declined offers count only if the policy says so, assignments never."""
     accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
     declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED
     counts = {"accepted": float(jobs)} if accepted else {}
-    if state.policy.standing.declines_may_count and (accepted or declined):
+    if state.policy.standing.declines_may_count and (accepted or declined) and not body.assigned:
         counts |= {"answered": 1.0, "declined": float(declined)}
     if counts:
         record_conduct(state, body.courier_id, **counts)

@@ -203,14 +203,18 @@ def _reserved(state: MarketState, numbers: Ints, now_us: int) -> tuple[Floats, F
 
 
 def _income_gap(state: MarketState, numbers: Ints, now_us: int) -> Floats:
-    """Return 1 - (hourly pay of the courier's shift / hourly pay of all couriers), at least 0, shape (n,)."""
+    """Return 1 - (hourly pay of the courier's shift / hourly pay of all couriers), at least 0, shape (n,).
+
+    Couriers who are paid by the hour have no gap, and do not count for the others.
+    """
     columns = state.columns
     hours = np.maximum(now_us - columns.online_us[numbers], SECOND) / (3600 * SECOND)
-    pay = columns.shift_pay[numbers].astype(np.float64)
-    market = pay.sum() / hours.sum() if numbers.size else 0
-    if market <= 0:
+    by_job = 1.0 - columns.is_hourly[numbers]
+    pay = columns.shift_pay[numbers] * by_job
+    if (total := pay.sum()) <= 0:
         return np.zeros(numbers.size)
-    gap: Floats = np.minimum(np.maximum(1 - pay / hours / market, 0), 1)
+    market = total / (hours * by_job).sum()
+    gap: Floats = np.minimum(np.maximum(1 - pay / hours / market, 0), by_job)
     return gap
 
 

@@ -14,6 +14,7 @@ from dispatcher.core.plugins import Plugin
 from dispatcher.core.times import DAY_US, SECOND, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import key_of
+from dispatcher.market.rounds.assigned import proposal_of
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, pickup_query
 from dispatcher.market.rounds.plan_checks import basis_changed
@@ -28,6 +29,7 @@ from dispatcher.market.state.set_aside import NOTHING, SetAside
 from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
 from matching.problem import MISSING, Problem, Solver
 from matching.schedule import MOST_PLACES
 from matching.solve.assignment import Assignment
@@ -121,7 +123,7 @@ def settle_round(
     drafts: Drafts,
     unfillable: Collection[int] = (),
 ) -> None:
-    """Draft the event of a round and its offers.
+    """Draft the event of a round with its proposals, and its offers.
 
     Stale pairs, whose job or courier has changed since the round was opened, are counted and left out. So are the
     ``unfillable`` edges.
@@ -132,7 +134,13 @@ def settle_round(
     event = drafts.add(round_settled=_round_settled(state, round_, assignment, stale_pairs, len(unfillable)))
     # When a failed round is repeated without its failing edges, skip waves: their offers could fail again.
     others = {} if unfillable else wave_edges(state, round_, assignment, possible)
+    proposes = state.policy.employment.propose
     for edge in possible:
+        if proposes and _is_hourly(state, round_, assignment, edge):
+            offer = offer_pb.Offer()
+            fill_offer(offer, state, round_, assignment, edge, event.sequence, now_us)
+            event.round_settled.proposals.append(proposal_of(offer, state))
+            continue
         offered = [edge, *others.get(edge, ())]
         # Filled in place: copying whole offers would be the slowest part of this function.
         offer_events = [drafts.add() for _ in offered]
@@ -146,6 +154,11 @@ def settle_round(
             reason.not_offered_decision_id = drafts.new_id("not offered", offer_events[0])
         if len(offered) > 1:
             join(offer_events)
+
+
+def _is_hourly(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
+    """Return whether the courier of an edge is paid by the hour."""
+    return bool(state.columns.is_hourly[round_.numbers[assignment.candidates.courier.item(edge)]])
 
 
 def pickup_queries(state: MarketState, round_: Round, assignment: Assignment) -> list[RouteQuery]:
@@ -163,7 +176,7 @@ def chosen_edges(assignment: Assignment) -> list[int]:
 def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possible: list[int]) -> dict[int, list[int]]:
     """Map each chosen edge to the edges of the other couriers in its wave, who are offered the same job.
 
-    Bundles, and jobs for a courier who already has jobs, get no wave.
+    Bundles, and jobs for a courier who already has jobs, get no wave. Couriers paid by the hour are in none.
     """
     offers, candidates = state.policy.offers, assignment.candidates
     if offers.wave_size <= 1:
@@ -171,12 +184,18 @@ def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possib
 
     def is_free(edge: int) -> bool:
         number = round_.numbers[candidates.courier.item(edge)]
-        return bool(state.columns.available[number]) and still_possible(state, round_, assignment, edge)
+        return (
+            bool(state.columns.available[number])
+            and not state.columns.is_hourly[number]
+            and still_possible(state, round_, assignment, edge)
+        )
 
     single = [
         edge
         for edge in possible
-        if len(candidates.members(edge)) == 1 and candidates.courier.item(edge) not in round_.plans
+        if len(candidates.members(edge)) == 1
+        and candidates.courier.item(edge) not in round_.plans
+        and not _is_hourly(state, round_, assignment, edge)
     ]
     return choose_others(assignment, single, offers, is_free)
 

@@ -16,6 +16,7 @@ from dispatcher.market.job_model.cash import cash_due
 from dispatcher.market.job_model.loads import largest_load
 from dispatcher.market.job_model.schedule import schedule
 from dispatcher.market.job_model.stops import FIRST, is_expected, keys_of, plan_stop
+from dispatcher.market.rounds.assigned import mark_if_assigned
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.shared.interventions import ByOperator, record
@@ -77,6 +78,7 @@ def fill_offer(
     else:
         _fill_plan(offer, round_, assignment, edge, jobs)
         fill_tour(offer, state)
+    mark_if_assigned(offer, state)
     offer.round_sequence = round_sequence
     _fill_reason(offer.reason, round_, assignment, edge)
 
@@ -234,7 +236,7 @@ def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: Wh
     """Return the event that closes an open offer, for all of its jobs."""
     job_ids = [offered.job_id for offered in offer.jobs[:]]
     answer = events_pb.OfferAnswered(
-        offer_id=offer.offer_id, courier_id=offer.courier_id, outcome=outcome, job_ids=job_ids
+        offer_id=offer.offer_id, courier_id=offer.courier_id, outcome=outcome, job_ids=job_ids, assigned=offer.assigned
     )
     return with_why(answer, reason)
 

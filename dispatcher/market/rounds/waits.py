@@ -11,6 +11,7 @@ from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.languages import N_, Language
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import NEVER, stop_text
+from dispatcher.market.rounds.assigned import open_proposals
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import problem_of, supply, with_overdue
 from dispatcher.market.shared.client_limits import yielding_jobs
@@ -32,6 +33,7 @@ YIELDS = N_(
     "An operator can raise the client's limit trusted_jobs."
 )
 PLANNED = N_("A courier is planned for this job and gets the offer when it is time to leave.")
+PROPOSED = N_("A round has compared the couriers for all waiting jobs, and proposes one. An operator assigns the job.")
 
 
 def explain_wait(
@@ -67,8 +69,10 @@ def explain_wait(
     considered = int(numbers.size) + stale
     eligible = considered - sum(removed.values())
     yields = job_id in yielding_jobs(state, state.queue, now_us)
-    is_planned = state.planned.get(job_id) in numbers.tolist()
-    sentence = language.gettext(PLANNED) if is_planned else _sentence(considered, eligible, removed, language)
+    sentence = _sentence(considered, eligible, removed, language)
+    if state.planned.get(job_id) in numbers.tolist():
+        is_proposed = any(job_id in proposal.job_ids for proposal in open_proposals(state))
+        sentence = f"{language.gettext(PROPOSED)} {sentence}" if is_proposed else language.gettext(PLANNED)
     return pb.ExplainWaitResponse(
         time=timestamp(now_us),
         couriers_considered=considered,

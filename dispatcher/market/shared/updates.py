@@ -259,10 +259,11 @@ def push_period(state: MarketState, courier_id: str) -> None:
         state.due.push(end_us, Due.PERIOD, courier_id)
 
 
-def exclude_courier(state: MarketState, job_id: str, courier_id: str) -> None:
+def exclude_courier(state: MarketState, job_id: str, courier_id: str, *, unconfirmed: bool = False) -> None:
     """Exclude a courier from offers of a job for a time that grows with each repetition."""
     couriers = state.exclusions.setdefault(job_id, {})
-    couriers[courier_id] = next_exclusion(state.policy.offers, couriers.get(courier_id), state.time_us)
+    wait = next_exclusion(state.policy.offers, couriers.get(courier_id), state.time_us)
+    couriers[courier_id] = Exclusion(wait.until_us, wait.times, unconfirmed)
 
 
 def keep_from_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:

@@ -44,6 +44,7 @@ class CourierColumns:
     - ``end_us``, ``end_latitude``, ``end_longitude``: when and where (in degrees) the plan ends
     - ``home_latitude``, ``home_longitude``: destination that the courier has set, in degrees, or NaN
     - ``online_us``, ``shift_pay``: start and earnings (minor units) of the shift
+    - ``is_hourly``: 1 if the shift is paid by the hour
     - ``may_reorder``: 1 if new stops may come between accepted ones
     - ``reserved_us``, ``reserved_latitude_e7``, ``reserved_longitude_e7``: when and where the courier's next reserved
       job begins; 0 if there is none
@@ -72,6 +73,7 @@ class CourierColumns:
     home_longitude: Floats
     online_us: Ints
     shift_pay: Ints
+    is_hourly: Ints
     may_reorder: Ints
     reserved_us: Ints
     reserved_latitude_e7: Ints
@@ -113,6 +115,7 @@ class CourierColumns:
         shift_end = micros(courier.shift_end) if courier.HasField("shift_end") else LATEST_US
         self.shift_end_us[number] = shift_end if shift_end < LATEST_US else OPEN_ENDED
         self.online_us[number] = micros(courier.online_time)
+        self.is_hourly[number] = courier.hourly_wage > 0
         self.may_reorder[number] = courier.may_reorder
         self.shift_pay[number] = courier.shift_pay_minor_units
         self.set_home(number, courier)

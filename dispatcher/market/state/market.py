@@ -130,6 +130,8 @@ class MarketState:
     truncated: tuple[str, ...] = ()
     # The plan of the last round: the number of the courier for each job that it did not offer yet.
     planned: dict[str, int] = field(default_factory=dict)
+    # The part of that plan that waits for an operator.
+    proposals: list[events_pb.Proposal] = field(default_factory=list)
     offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
     # In order of time. An OrderedDict, because deleting from the front makes finding the first item of a dict slow.
     closed_offers: OrderedDict[str, ClosedOffer] = field(default_factory=OrderedDict)

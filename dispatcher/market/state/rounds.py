@@ -176,11 +176,13 @@ UNASSIGNED_US = 300 * SECOND
 class Exclusion:
     """A courier who is not offered a job until ``until_us`` (market time).
 
-    ``times``: how often they have declined it, not answered, or given it up.
+    ``times``: how often they have declined it, not answered, or given it up. ``unconfirmed``: the last time, they
+    did not confirm its assignment.
     """
 
     until_us: int
     times: int
+    unconfirmed: bool = False
 
 
 def next_exclusion(offers: policy_pb.OfferPolicy, before: Exclusion | None, now_us: int) -> Exclusion:

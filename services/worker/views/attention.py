@@ -72,12 +72,14 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield the items of all kinds except stale positions, which may be many after a restart."""
     found = [
         *(_of_incident(incident, sources.served.market) for incident in _incidents(sources)),
+        *_proposals(sources.served.market),
+        *_unconfirmed(sources.served.market),
         *_stuck_jobs(sources),
         *_lost_jobs(sources.served),
     ]
     yield from found
     # One item for each job: the most urgent one.
-    listed = {item.subject for item in found}
+    listed = {job_id for item in found for job_id in (item.subject, *item.job_ids)}
     yield from late_jobs(sources, listed)
     yield from long_waits(sources, listed)
     yield from _reports(sources.served.market)
@@ -85,6 +87,44 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     yield from postponed_erasures(sources)
     yield from stale_rounds(sources)
     yield from routers_down(sources)
+
+
+def _proposals(market: Market) -> Iterator[pb.AttentionItem]:
+    for proposal in queries.proposals(market):
+        job, courier_id = (
+            queries.job(market, min(proposal.job_ids)),
+            queries.courier_id(market, proposal.courier_number),
+        )
+        words = Narrator(market)
+        yield pb.AttentionItem(
+            id=market.derived_id("proposal", courier_id, *proposal.job_ids),
+            kind=pb.ATTENTION_KIND_PROPOSAL,
+            subject=job.job_id,
+            job_ids=proposal.job_ids,
+            courier_id=courier_id,
+            since=job.queue_time,
+            sentence=words.gettext(
+                "A round proposes {courier} for {jobs}. Assign this courier or another one.",
+                courier=courier_id,
+                jobs=words.jobs(proposal.job_ids),
+            ),
+        )
+
+
+def _unconfirmed(market: Market) -> Iterator[pb.AttentionItem]:
+    for job, courier_id in queries.unconfirmed_jobs(market):
+        yield pb.AttentionItem(
+            id=market.derived_id("unconfirmed", job.job_id),
+            kind=pb.ATTENTION_KIND_UNCONFIRMED,
+            subject=job.job_id,
+            courier_id=courier_id,
+            since=job.queue_time,
+            sentence=Narrator(market).gettext(
+                "{courier} did not confirm job {job} in time. Rounds try again. Call the courier, or assign another.",
+                courier=courier_id,
+                job=job.job_id,
+            ),
+        )
 
 
 def _stuck_jobs(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
@@ -192,6 +232,8 @@ URGENCY = complete(
         pb.ATTENTION_KIND_LATE_REPORT: 3,
         # A client waits.
         pb.ATTENTION_KIND_STUCK_JOB: 4,
+        pb.ATTENTION_KIND_UNCONFIRMED: 4,
+        pb.ATTENTION_KIND_PROPOSAL: 5,
         pb.ATTENTION_KIND_LATE_JOB: 5,
         pb.ATTENTION_KIND_LONG_WAIT: 6,
         pb.ATTENTION_KIND_ROUTER_DOWN: 7,

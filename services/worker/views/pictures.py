@@ -143,6 +143,7 @@ def rows(items: Sequence[pb.AttentionItem]) -> list[dict[str, Any]]:
             "since": micros(item.since) / SECOND,
             "sentence": item.sentence,
             "job": item.job_id,
+            "jobIds": item.job_ids[:],
             "courier": item.courier_id,
         }
         for item in items

@@ -62,9 +62,11 @@ const goOffline = () => shift.report("GoOffline", {});
 const goOfflineWithJobs = () =>
   confirmAction(
     gettext("Go offline"),
-    gettext(
-      "Jobs that you have not picked up go to other couriers, and count as given up. You finish the others, and get no more offers.",
-    ),
+    shift.isHourly()
+      ? gettext("You hand back the jobs that you have not picked up, and finish the others.")
+      : gettext(
+          "Jobs that you have not picked up go to other couriers, and count as given up. You finish the others, and get no more offers.",
+        ),
     goOffline,
   );
 
@@ -102,8 +104,14 @@ const waitingCard = () =>
     "section",
     { class: "waiting" },
     el("span", { class: "beacon" }, icon("pin")),
-    el("h2", { class: "address" }, gettext("Waiting for offers")),
-    el("p", { class: "quiet" }, gettext("You are online. The phone rings when an offer comes.")),
+    el("h2", { class: "address" }, shift.isHourly() ? gettext("Waiting for jobs") : gettext("Waiting for offers")),
+    el(
+      "p",
+      { class: "quiet" },
+      shift.isHourly()
+        ? gettext("You are online. The phone rings when you get a job.")
+        : gettext("You are online. The phone rings when an offer comes."),
+    ),
   );
 
 /**

@@ -1,8 +1,18 @@
 // What the market asks a courier: offers, changes of jobs, and reservations.
 import { call } from "/assets/courier/outbox.js";
-import { now, reasons, sync } from "/assets/courier/shift.js";
+import { isHourly, now, reasons, sync } from "/assets/courier/shift.js";
 import { requestId } from "/assets/shared/calls.js";
-import { attempting, badge, button, el, errorLine, factList, icon, openDialog } from "/assets/shared/elements.js";
+import {
+  attempting,
+  badge,
+  button,
+  el,
+  errorLine,
+  factList,
+  field,
+  icon,
+  openDialog,
+} from "/assets/shared/elements.js";
 import { distance, epoch, minutes, placeName, seconds, shortTime, span } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
@@ -34,8 +44,27 @@ export function confirmAction(title, sentence, work, control = null) {
   );
 }
 
+/** Return the pay for a job as text. Work by the hour has none. */
+const payText = (amount) => (isHourly() || !minorUnits(amount?.minorUnits) ? "" : moneyOf(amount));
+
+function handBack(offerId) {
+  const reason = el("input", {
+    required: true,
+    pattern: ".*\\S.*",
+    maxlength: 200,
+    autocomplete: "off",
+    autofocus: true,
+  });
+  confirmAction(
+    gettext("Hand back"),
+    gettext("The desk sees your reason. It does not count against you."),
+    () => act("AnswerOffer", { answer: { offerId, answer: "ANSWER_DECLINE", reason: reason.value } }),
+    field(gettext("Reason"), reason),
+  );
+}
+
 /** Create the buttons that decline and accept an offer or a change. ``problem``: the line for errors. */
-export function answers({ offerId, jobId, changeId }, problem) {
+export function answers({ offerId, jobId, changeId, assigned }, problem) {
   const send = (answer) =>
     attempting(problem, () =>
       offerId
@@ -45,8 +74,10 @@ export function answers({ offerId, jobId, changeId }, problem) {
   return el(
     "div",
     { class: "pair answers" },
-    button(gettext("Decline"), send("ANSWER_DECLINE"), { class: "large" }),
-    button(gettext("Accept"), send("ANSWER_ACCEPT"), { class: "large primary" }),
+    assigned
+      ? button(gettext("Hand back"), () => handBack(offerId), { class: "large" })
+      : button(gettext("Decline"), send("ANSWER_DECLINE"), { class: "large" }),
+    button(assigned ? gettext("Confirm") : gettext("Accept"), send("ANSWER_ACCEPT"), { class: "large primary" }),
   );
 }
 
@@ -98,7 +129,7 @@ function offeredJob(job, isAlone, plan = []) {
       persons && ngettext("{count} person", "{count} people", persons),
       parcels && ngettext("{count} parcel", "{count} parcels", parcels),
       ready && epoch(ready) > now() && gettext("ready at {time}", { time: shortTime(ready) }),
-      !isAlone && moneyOf(job.pay.total),
+      !isAlone && payText(job.pay.total),
     ),
     step(
       gettext("Drop-off {distance} from the pickup", { distance: distance(Number(job.tripDistanceMetres ?? 0)) }),
@@ -147,8 +178,8 @@ const question = (title, until, amount, ...content) =>
   el(
     "section",
     { class: "card stack question", "aria-label": title },
-    el("div", { class: "title" }, el("h2", {}, title), countdown(until)),
-    el("p", { class: "amount" }, amount),
+    el("div", { class: "title" }, el("h2", {}, title), until && countdown(until)),
+    amount && el("p", { class: "amount" }, amount),
     ...content,
   );
 
@@ -163,20 +194,29 @@ function answersInCard(subject) {
 
 /** ``hasAnswers``: the card has its own buttons. */
 export function offerCard(offer, hasAnswers) {
-  const { offerId, jobs, pay, plan, expireTime, pickupDistanceMetres, pickupDuration } = offer;
+  const { offerId, assigned, jobs, pay, plan, expireTime, pickupDistanceMetres, pickupDuration } = offer;
   const isTour = Boolean(offer.tourDistanceMetres);
   const count = jobs.reduce((sum, { load }) => sum + (load?.parcels ?? 1), 0);
+  const title = assigned
+    ? ngettext("New job for you", "{count} new jobs for you", jobs.length)
+    : ngettext("New job", "{count} new jobs", jobs.length);
   return question(
-    isTour ? gettext("Tour with {count} parcels", { count }) : ngettext("New job", "{count} new jobs", jobs.length),
-    expireTime,
-    moneyOf(pay),
-    ...(hasAnswers ? answersInCard({ offerId }) : []),
+    isTour ? gettext("Tour with {count} parcels", { count }) : title,
+    !assigned && expireTime,
+    payText(pay),
+    ...(hasAnswers ? answersInCard(offer) : []),
     factList([
       [gettext("To the pickup"), leg(pickupDistanceMetres, pickupDuration)],
       [gettext("All stops done at"), shortTime(plan?.at(-1).expectedTime)],
     ]),
     ...(isTour ? [offeredTour(offer)] : jobs.map((job) => offeredJob(job, jobs.length === 1, plan))),
-    el("p", { class: "quiet" }, el("span", { "data-offer": offerId }), " ", gettext("Declining costs you nothing.")),
+    el(
+      "p",
+      { class: "quiet" },
+      el("span", { "data-offer": offerId }),
+      " ",
+      !assigned && gettext("Declining costs you nothing."),
+    ),
   );
 }
 
@@ -187,12 +227,19 @@ export function changeCard({ number, change }, hasAnswers) {
   return question(
     gettext("The client wants to change job #{number}", { number }),
     expireTime,
-    change.releasesCourier ? "" : moneyOf(after.pay.total),
-    change.releasesCourier && el("p", { class: "notice warn" }, gettext("If you accept, you give up the job unpaid.")),
+    change.releasesCourier ? "" : payText(after.pay.total),
+    change.releasesCourier &&
+      el(
+        "p",
+        { class: "notice warn" },
+        isHourly()
+          ? gettext("If you accept, you hand the job back.")
+          : gettext("If you accept, you give up the job unpaid."),
+      ),
     ...(hasAnswers ? answersInCard(change) : []),
     factList([
       [gettext("New trip"), trip(after)],
-      [gettext("Until now"), `${trip(before)} · ${moneyOf(before.pay.total)}`],
+      [gettext("Until now"), [trip(before), payText(before.pay.total)].filter(Boolean).join(" · ")],
       [gettext("Pickup from"), shortTime(after.pickupAfter)],
       [gettext("Parcels"), change.stops[0].loaded?.parcels],
       [gettext("Cash to collect"), cash ? money(cash, currencyOf(after.pay.total)) : ""],
@@ -207,7 +254,7 @@ export function reservationOfferCard(offer) {
   return question(
     gettext("Reserve a job for {time}?", { time: shortTime(job.pickupAfter) }),
     offer.expireTime,
-    moneyOf(offer.pay),
+    payText(offer.pay),
     ...answersInCard(offer),
     offeredJob(job, true),
     el("p", { class: "quiet", "data-offer": offer.offerId }),
@@ -236,7 +283,7 @@ export function reservationCard(job) {
     isAsked ? countdown(reservation.confirmByTime) : status,
   );
   const pickup = stopStep(stops[0]);
-  const dropoff = stopStep(dropoffOf(job), leg(job.tripDistanceMetres, job.tripDuration), moneyOf(pay.total));
+  const dropoff = stopStep(dropoffOf(job), leg(job.tripDistanceMetres, job.tripDuration), payText(pay.total));
   const confirm = attempting(problem, () => act("ConfirmReservation", { jobId }));
   const buttons = el("div", { class: "pair" }, button(gettext("Give back"), giveBack));
   if (isAsked) buttons.append(button(gettext("Confirm"), confirm, { class: "primary large" }));

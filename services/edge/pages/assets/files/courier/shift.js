@@ -153,9 +153,18 @@ async function showNotice({ text, decisionId, device, waitingReportJobId: job })
   notify(readable, "info", decisionId);
 }
 
+/** Return whether the present or last shift is paid by the hour. */
+export const isHourly = () => Boolean(state.work.courier?.hourlyWage);
+
 function showClosed({ outcome }) {
-  if (outcome === "OFFER_OUTCOME_TIMED_OUT") notify(gettext("An offer has timed out. That costs you nothing."));
-  if (outcome === "OFFER_OUTCOME_WITHDRAWN" && isOnline()) notify(gettext("An offer was withdrawn."));
+  if (outcome === "OFFER_OUTCOME_TIMED_OUT")
+    notify(
+      isHourly()
+        ? gettext("You did not confirm a job, so it went back to the desk.")
+        : gettext("An offer has timed out. That costs you nothing."),
+    );
+  if (outcome === "OFFER_OUTCOME_WITHDRAWN" && isOnline())
+    notify(isHourly() ? gettext("A job is no longer assigned to you.") : gettext("An offer was withdrawn."));
   if (outcome === "OFFER_OUTCOME_TAKEN") notify(gettext("Another courier has accepted the offer first."));
 }
 

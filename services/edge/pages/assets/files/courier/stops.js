@@ -2,7 +2,7 @@
 import { navigationTo, place } from "/assets/courier/device.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { codeField, photoField, signatureField } from "/assets/courier/proofs.js";
-import { report, state, sync } from "/assets/courier/shift.js";
+import { isHourly, report, state, sync } from "/assets/courier/shift.js";
 import {
   attempting,
   badge,
@@ -209,7 +209,9 @@ function failuresAt(stop) {
       state.policy.hasNoShows && stop.hasArrived && noShow,
       [
         gettext("I cannot do this job"),
-        gettext("It goes to another courier, and counts as given up."),
+        isHourly()
+          ? gettext("You hand it back. It does not count against you.")
+          : gettext("It goes to another courier, and counts as given up."),
         "FAILED",
         "ends job",
       ],
@@ -245,7 +247,8 @@ function failuresAt(stop) {
 
 function askForFailure(stop) {
   const failures = failuresAt(stop).filter(Boolean);
-  const reason = el("input", { maxlength: 200, autocomplete: "off" });
+  const required = stop.isPickup && isHourly();
+  const reason = el("input", { required, pattern: required && ".*\\S.*", maxlength: 200, autocomplete: "off" });
   const photo = stop.isPickup || stop.isRide ? null : photoField(false);
   const cash = otherCash(stop, gettext("I took cash"));
   const served = () => {
@@ -272,7 +275,7 @@ function askForFailure(stop) {
     "form",
     { onsubmit },
     ...options,
-    field(gettext("What happened? (optional)"), reason),
+    field(required ? gettext("Reason") : gettext("What happened? (optional)"), reason),
     photo?.element,
     cash.element,
     problem,

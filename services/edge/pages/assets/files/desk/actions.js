@@ -288,6 +288,13 @@ export const actionButtons = (about) =>
     button(name, open, { class: kind === "CANCEL_JOB" ? "small danger" : "small" }),
   );
 
+/** Ask for the confirmation that the jobs of a proposal go to its courier. */
+export async function giveProposed({ jobIds, courierId, name }) {
+  if (jobIds.length === 1) return giveJob(jobIds[0], courierId);
+  const { job } = await ask("JobService/GetJob", { jobId: jobIds[0] });
+  possibleActions({ title: name, tour: { jobIds }, jobs: [job], courierId })[0]?.open();
+}
+
 /** Ask for the confirmation that a job goes to a courier, in the way that its state allows. */
 export async function giveJob(jobId, courierId) {
   try {

@@ -13,6 +13,8 @@ const KINDS = {
   late_report: [gettext("late report"), "job", "bad"],
   cash_difference: [gettext("cash differs"), "job", "warn"],
   stuck_job: [gettext("stuck"), "job", "bad"],
+  unconfirmed: [gettext("not confirmed"), "job", "bad"],
+  proposal: [gettext("proposed"), "job", "warn"],
   late_job: [gettext("late"), "job", "bad"],
   long_wait: [gettext("long wait"), "job", "warn"],
   router_down: [gettext("router down or slow"), "", "warn"],

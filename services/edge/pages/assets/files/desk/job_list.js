@@ -2,6 +2,7 @@
 import { chosenId, linkTo, onChoice } from "/assets/desk/address.js";
 import { describeNeed } from "/assets/desk/attention.js";
 import { board, clientOf, nameOf, numberOf, onBoard, shortName, showMore } from "/assets/desk/board.js";
+import { proposalFor, proposalLine } from "/assets/desk/proposals.js";
 import { $, badge, el, icon, showItems } from "/assets/shared/elements.js";
 import { distance, epoch, jobState, moment, number, shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
@@ -71,6 +72,7 @@ export function jobRow({
   isOpen,
   isChosen,
   isRelated,
+  proposal,
 }) {
   const origin = [client, from, stops && ngettext("{count} more stop", "{count} more stops", stops)]
     .filter(Boolean)
@@ -100,7 +102,7 @@ export function jobRow({
     dataTransfer.setData(DRAGGED, id);
     document.body.dataset.dragging = "";
   });
-  return el("li", { "data-job": id, class: isRelated && "related" }, link);
+  return el("li", { "data-job": id, class: isRelated && "related" }, link, proposal && proposalLine(proposal));
 }
 
 /** The row of something that needs attention, and that is no job of the board. */
@@ -123,7 +125,7 @@ function needItems() {
   const needs = board.needs.map((need) => ({ ...need, ...describeNeed(need) }));
   const items = needs.map(({ id, name, tone, target, since, sentence }) => {
     const job = target?.kind === "job" && board.jobs.get(target.id);
-    if (job) return jobItem(job, [name, tone]);
+    if (job) return { ...jobItem(job, [name, tone]), proposal: proposalFor(job.jobId) };
     const isPerson = ["courier", "account"].includes(target?.kind);
     return {
       id,
@@ -135,7 +137,7 @@ function needItems() {
       sentence: isPerson || target?.kind === "review" ? "" : sentence,
     };
   });
-  const aboutOne = needs.filter(({ target }) => ["job", "courier"].includes(target?.kind));
+  const aboutOne = needs.filter(({ kind, target }) => kind !== "proposal" && ["job", "courier"].includes(target?.kind));
   const byKind = Object.groupBy(aboutOne, ({ kind }) => kind);
   const alike = Object.values(byKind).filter((found) => found.length > 1);
   const together = alike.map((found) => ({

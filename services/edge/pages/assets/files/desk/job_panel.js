@@ -6,6 +6,7 @@ import { describeNeed } from "/assets/desk/attention.js";
 import { board, clientOf, learnNames, loadNames, nameOf, numberOf, tourWith } from "/assets/desk/board.js";
 import { jobItem, jobRow, tourItem } from "/assets/desk/job_list.js";
 import { historyPart, part, phoneLink, showChanges } from "/assets/desk/panel.js";
+import { proposalFor, proposalNotice } from "/assets/desk/proposals.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { explained } from "/assets/shared/decision.js";
 import { $, attempting, badge, button, copyField, el, factList, openDialog, table } from "/assets/shared/elements.js";
@@ -275,7 +276,7 @@ async function showTrackingLink({ jobId }) {
 
 /** Create a notice if a job or courier needs attention. */
 export function needNotice(id) {
-  const need = board.needs.find(({ subject, kind }) => subject === id && kind !== "late_report");
+  const need = board.needs.find(({ subject, kind }) => subject === id && !["late_report", "proposal"].includes(kind));
   if (!need) return null;
   const { name, tone } = describeNeed(need);
   const since = gettext("since {time}", { time: moment(need.since, false) });
@@ -340,6 +341,7 @@ export async function jobPanel(jobId) {
     view: { job, found: holder },
     parts: [
       line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.reference),
+      await proposalNotice(jobId),
       needNotice(jobId),
       ...board.needs
         .filter(({ subject, kind }) => subject === jobId && kind === "late_report")
@@ -367,7 +369,7 @@ export async function jobsPanel(ids) {
 }
 
 /** The panel of the planned tour that has a job. */
-export function tourPanel(jobId) {
+export async function tourPanel(jobId) {
   const tour = tourWith(jobId);
   if (!tour)
     return {
@@ -380,6 +382,7 @@ export function tourPanel(jobId) {
     title,
     view: { tour: jobs },
     parts: [
+      await proposalNotice(tour.jobIds.find(proposalFor)),
       factList([
         [gettext("Tour"), size],
         [gettext("Planned for"), courier],

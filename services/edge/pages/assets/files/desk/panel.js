@@ -80,7 +80,7 @@ function versionOf({ kind, id }) {
     jobIds
       .map((jobId) => board.jobs.get(jobId))
       .map((job) => [job?.sequence, shortTime(job?.courier?.expectedDropoffTime)]),
-    board.needs.filter(({ subject }) => subject === id).map(needVersion),
+    board.needs.filter(({ subject, jobIds: proposed }) => subject === id || proposed?.includes(id)).map(needVersion),
   ]);
 }
 

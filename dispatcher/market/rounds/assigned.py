@@ -1,0 +1,54 @@
+"""Work for couriers who are paid by the hour: assignments, and proposals that wait for an operator."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND, micros, set_span, set_time, span
+from dispatcher.market.state.market import MarketState
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+
+# The usual time to confirm an assignment. It is shorter if a job would otherwise expire before this many attempts.
+CONFIRM_US, ATTEMPTS = 300 * SECOND, 3
+
+
+def mark_if_assigned(offer: offer_pb.Offer, state: MarketState) -> None:
+    """Make an offer an assignment, with more time to answer, if its courier is paid by the hour."""
+    if state.couriers[offer.courier_id].hourly_wage:
+        offer.assigned = True
+        time_us = max(span(offer.time_to_answer), min(CONFIRM_US, state.max_wait_us // ATTEMPTS))
+        set_span(offer.time_to_answer, time_us)
+        set_time(offer.expire_time, micros(offer.make_time) + time_us)
+
+
+def check_reason(courier_wage: int, field: str, reason: str) -> None:
+    """Raise InvalidField if a courier with an hourly wage hands a job back without a reason."""
+    if courier_wage and not reason.strip():
+        raise InvalidField(field, "is required to hand back a job: write why you cannot do it")
+
+
+def proposal_of(offer: offer_pb.Offer, state: MarketState) -> events_pb.Proposal:
+    """Return the proposal that stands for an offer which the round does not make."""
+    last_stops = {stop.job_id: place for place, stop in enumerate(offer.plan)}
+    job_ids = sorted((job.job_id for job in offer.jobs), key=last_stops.__getitem__)
+    number = state.courier_index[offer.courier_id]
+    return events_pb.Proposal(job_ids=job_ids, courier_number=number, jobs_sequence=_last_change(state, job_ids))
+
+
+def open_proposals(state: MarketState) -> Iterator[events_pb.Proposal]:
+    """Yield the proposals of the last round whose jobs still wait unchanged, and whose courier can get an offer."""
+    columns = state.columns
+    for proposal in state.proposals:
+        number, job_ids = proposal.courier_number, proposal.job_ids
+        if (
+            (columns.available[number] or columns.en_route[number])
+            and all(job_id in state.queue for job_id in job_ids)
+            and _last_change(state, job_ids) == proposal.jobs_sequence
+        ):
+            yield proposal
+
+
+def _last_change(state: MarketState, job_ids: Iterable[str]) -> int:
+    return max(state.jobs[job_id].sequence for job_id in job_ids)

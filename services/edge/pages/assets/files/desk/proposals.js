@@ -1,0 +1,62 @@
+// A round's proposal of a courier who is paid by the hour, and the click that assigns it.
+import { giveProposed } from "/assets/desk/actions.js";
+import { board, nameOf } from "/assets/desk/board.js";
+import { showChanges } from "/assets/desk/panel.js";
+import { ask, requestId } from "/assets/shared/calls.js";
+import { attempting, button, el, errorLine } from "/assets/shared/elements.js";
+import { capital } from "/assets/shared/formats.js";
+import { gettext, ngettext } from "/assets/shared/language.js";
+import { viewerId } from "/assets/shared/session.js";
+
+/** Return the proposal that has a job, if there is one. */
+export function proposalFor(jobId) {
+  const need = board.needs.find(({ kind, jobIds }) => kind === "proposal" && jobIds.includes(jobId));
+  return need && { jobIds: need.jobIds, courierId: need.courier, name: nameOf(need.courier) };
+}
+
+/** Assign the jobs. If that breaks a promise or a limit, the usual dialog shows it and asks first. */
+async function assign(proposal) {
+  const { results } = await ask("OperationsService/Intervene", {
+    requestId: requestId(),
+    operatorId: viewerId(),
+    kind: "INTERVENTION_KIND_ASSIGN_JOB",
+    reason: gettext("As the market proposed"),
+    jobIds: proposal.jobIds,
+    asTour: true,
+    assignment: { courierId: proposal.courierId, mode: "ASSIGNMENT_MODE_OFFER" },
+  });
+  const [{ error, brokenConstraints }] = results;
+  if (brokenConstraints) return giveProposed(proposal);
+  if (error) throw new Error(capital(error));
+  await showChanges();
+}
+
+/** Create the line of a proposal with its button. */
+export function proposalLine(proposal) {
+  const { jobIds, name } = proposal;
+  const problem = errorLine();
+  const size = jobIds.length > 1 && ` · ${ngettext("{count} job", "{count} jobs", jobIds.length)}`;
+  return el(
+    "div",
+    { class: "proposal" },
+    el(
+      "div",
+      { class: "line" },
+      el("strong", {}, gettext("Proposed: {name}", { name }), size),
+      button(
+        gettext("Assign"),
+        attempting(problem, () => assign(proposal)),
+        { class: "small primary" },
+      ),
+    ),
+    problem,
+  );
+}
+
+/** Create the notice of a panel about the proposal that has a job, with the reason for it. */
+export async function proposalNotice(jobId) {
+  const proposal = proposalFor(jobId);
+  // Another operator may have assigned the job meanwhile.
+  const why = proposal && (await ask("TransparencyService/ExplainWait", { jobId }).catch(() => null));
+  return why && el("div", { class: "notice stack" }, proposalLine(proposal), el("p", {}, why.sentence));
+}
