@@ -47,7 +47,6 @@ UNITS = {
     "tests/system/examples/test_examples.py": 45,
     "tests/system/feed/test_commands.py": 20,
     "tests/system/feed/test_processes.py": 15,
-    "tests/system/feed/test_webhooks.py": 15,
     "tests/system/research/test_running.py": 7,
     # The tests of make test. Modules of a folder share logs, tables or the parsed source files.
     "tests/load_tests/research/simulation/": 40,

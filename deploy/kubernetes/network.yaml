@@ -74,7 +74,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  # Webhooks reach their endpoints, and edges the identity provider.
+  # Workers reach webhooks and push services, and edges the identity provider.
   name: to-the-internet
 spec:
   podSelector:
@@ -84,7 +84,7 @@ spec:
         values: [gig-dispatch]
       - key: app.kubernetes.io/component
         operator: In
-        values: [edge, webhooks]
+        values: [edge, worker]
   policyTypes: [Egress]
   egress:
     - to:

@@ -29,7 +29,7 @@ DERIVED = "(derived)"
 
 
 class Subject(StrEnum):
-    """What an event is about. The change feed keeps the events of one subject in order."""
+    """What an event is about."""
 
     JOB = "job"
     PERSON = "person"

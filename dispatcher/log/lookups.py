@@ -15,6 +15,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.webhook_service_pb2 import Webhook
 
 # --- Records of people
 
@@ -289,3 +290,9 @@ async def history(
     name = "history_of_job" if of_job else "history_of_person"
     rows = await pool.fetch(query(name), market_id, subject, before, limit)
     return [events_pb.Event.FromString(row["body"]) for row in rows]
+
+
+async def webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[Webhook]:
+    """Return a client's webhook, or all webhooks if ``client_id`` is empty. They have no secrets."""
+    rows = await pool.fetch(query("webhooks"), market_id, client_id)
+    return [Webhook(**{name: row[name] for name in Webhook.DESCRIPTOR.fields_by_name}) for row in rows]

@@ -19,6 +19,7 @@ from gig.v1 import (
     people_service_pb2,
     rating_service_pb2,
     transparency_service_pb2,
+    webhook_service_pb2,
 )
 
 SERVICES: Mapping[str, ServiceDescriptor] = {
@@ -34,6 +35,7 @@ SERVICES: Mapping[str, ServiceDescriptor] = {
         access_service_pb2,
         people_service_pb2,
         page_service_pb2,
+        webhook_service_pb2,
     )
     for name, service in module.DESCRIPTOR.services_by_name.items()
 }

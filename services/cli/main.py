@@ -83,7 +83,7 @@ COMMANDS = {
     "observe": ("services.cli.server.observe:observe", "Collect the server's metrics with Prometheus."),
     "keys": ("services.cli.server.token:keys_app", "Make keys that sign tokens, and publish their public parts."),
     "feed": ("services.cli.server.feed:feed_app", "Publish the events of all markets to NATS, or print them."),
-    "webhooks": ("services.cli.server.webhooks:webhooks_app", "Deliver events to HTTP endpoints."),
+    "webhooks": ("services.cli.operate.webhooks:webhooks_app", "Deliver events to HTTP endpoints."),
     "log": ("services.cli.data.log:log_app", "Export, show, check or audit a market's event log."),
     "ledger": ("services.cli.data.ledger:ledger_app", "Check that the money in a market's log balances."),
     "job": ("services.cli.operate.jobs:job_app", "Place, import, find, cancel, assign or refund jobs."),

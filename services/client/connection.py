@@ -18,7 +18,7 @@ from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
-from gig.v1 import page_service_pb2  # noqa: F401 - it has no stub here, and _methods must find it
+from gig.v1 import page_service_pb2, webhook_service_pb2  # noqa: F401 - without stubs here, for _methods
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import people_service_pb2_grpc as people_rpc
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
@@ -29,7 +29,19 @@ from services.client.server import Credentials, Metadata, Server, Token
 
 # The server counts a longer page as several calls.
 PAGE_SIZE = 99
-SERVICES = ("Access", "Courier", "Job", "Operations", "Oversight", "Page", "Pay", "People", "Rating", "Transparency")
+SERVICES = (
+    "Access",
+    "Courier",
+    "Job",
+    "Operations",
+    "Oversight",
+    "Page",
+    "Pay",
+    "People",
+    "Rating",
+    "Transparency",
+    "Webhook",
+)
 
 
 class PageRequest(Protocol):

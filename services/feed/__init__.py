@@ -1,1 +1,1 @@
-"""The change feed: every event of every market as a message in NATS JetStream, and webhooks that deliver them."""
+"""The change feed: every event of every market as a message in NATS JetStream."""

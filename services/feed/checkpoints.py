@@ -15,11 +15,12 @@ from nats.js.errors import KeyNotFoundError, NotFoundError
 from nats.js.kv import KeyValue
 
 from dispatcher.core.times import micros
+from dispatcher.log.feed_events import DEFAULT_DECIMALS, decimals_of
 from dispatcher.log.store import LogReader
 from gig.v1 import events_pb2 as events_pb
 from services.cluster.bus.subjects import token
 from services.feed import streams
-from services.feed.messages import DEFAULT_DECIMALS, branch_of, decimals_of, event_of
+from services.feed.messages import branch_of, event_of
 from services.feed.streams import FeedError, existing
 
 log = logging.getLogger(__name__)

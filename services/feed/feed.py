@@ -20,11 +20,12 @@ from nats.errors import Error as NatsClientError
 
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros
+from dispatcher.log.feed_events import FeedRedaction, decimals_of
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import LogReader, ends_of_logs
 from gig.v1 import events_pb2 as events_pb
 from services.feed.checkpoints import Checkpoint, Checkpoints, resume_point
-from services.feed.messages import FeedRedaction, Format, Message, decimals_of, message_of
+from services.feed.messages import Format, Message, message_of
 from services.feed.metrics import FeedMetrics
 from services.feed.streams import FeedError
 from services.runtime.logs import redact_error

@@ -11,9 +11,8 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal
+from typing import Literal
 
-import numpy as np
 from google.protobuf import json_format
 from nats.aio.client import Client
 from nats.aio.msg import Msg
@@ -21,17 +20,10 @@ from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from nats.js.errors import NotFoundError
 
 from dispatcher.core.events import EVENT_KINDS, Subject, jobs_of, subject_id_of
-from dispatcher.core.ids import SECRET_BYTES, SEPARATOR, keyed_hash
-from dispatcher.core.messages import contained
-from dispatcher.explain.privacy import BLOCK_DIGITS
+from dispatcher.core.ids import SEPARATOR
 from dispatcher.languages.reasons import with_sentences
-from dispatcher.log.conversion import convert
-from dispatcher.log.event_texts import content_of
-from dispatcher.log.privacy.old_positions import coarse, rewrite_places
-from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from dispatcher.log.feed_events import as_json
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
 from services.feed import streams
 from services.feed.streams import ConsumerLost, FeedError, arriving, event_subject, market_of
 
@@ -49,9 +41,6 @@ JOBS = "Gig-Jobs"
 WITHOUT_CONTENT = "Gig-Without-Content"
 # Bytes that the headers need beside the body.
 HEADER_BYTES = 4096
-
-# Subjects besides jobs of which a market has many.
-_WITH_ID = (Subject.PERSON, Subject.REVIEW, Subject.SERIES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,32 +104,10 @@ def event_of(headers: Mapping[str, str], body: bytes) -> events_pb.Event:
     return event
 
 
-def subjects_of(subject: str, headers: Mapping[str, str], body: bytes) -> tuple[str, ...]:
-    """Return what the event of a message is about, such as "paris: review 12". ``subject``: the message's in NATS."""
-    market_id, kind = market_of(subject), EVENT_KINDS.get(subject.rpartition(".")[2])
-    if JOBS in headers:
-        names = [f"job {job_id}" for job_id in headers[JOBS].split(SEPARATOR)]
-    elif kind is None or kind.subject is Subject.POLICY:
-        names = [Subject.MARKET]
-    elif kind.subject in _WITH_ID:
-        names = [f"{kind.subject} {subject_id_of(event_of(headers, body))}"]
-    else:
-        names = [kind.subject]
-    return tuple(f"{market_id}: {name}" for name in names)
-
-
 def _encode(market_id: str, event: events_pb.Event, form: Format) -> bytes:
     if form == "protobuf":
         return with_sentences(event).SerializeToString()
-    # "type", "timestamp" and "data" are the names that the Standard Webhooks specification recommends.
-    data: dict[str, Any] = {
-        "type": event.WhichOneof("body"),
-        "timestamp": event.time.ToJsonString(),
-        "market": market_id,
-        "sequence": event.sequence,
-        "data": content_of(event),
-    }
-    return json.dumps(data, separators=(",", ":")).encode()
+    return as_json(market_id, event)
 
 
 def _jobs(event: events_pb.Event) -> list[str]:
@@ -148,52 +115,6 @@ def _jobs(event: events_pb.Event) -> list[str]:
     if jobs := jobs_of(event):
         return [*dict.fromkeys(jobs)]
     return [subject_id_of(event)] if EVENT_KINDS[event.WhichOneof("body")].subject is Subject.JOB else []
-
-
-# --- Redaction
-
-# Decimals of a degree in positions where the policy does not set them: about 1 km.
-DEFAULT_DECIMALS = 2
-# Makes the pseudonyms of the feed differ from all other hashes with the market's secret.
-PURPOSE = b"change feed"
-
-
-def decimals_of(policy: policy_pb.Policy) -> int:
-    """Return the number of decimal places that a policy allows for coordinates in the feed."""
-    return policy.privacy.feed_decimals if policy.privacy.HasField("feed_decimals") else DEFAULT_DECIMALS
-
-
-class FeedRedaction:
-    """Redacts the events of one market.
-
-    ``secret``: the market's secret. ``decimals``: the decimal places that coordinates keep.
-    """
-
-    def __init__(self, secret: bytes, decimals: int) -> None:
-        self._names = Pseudonyms(keyed_hash(secret, PURPOSE, SECRET_BYTES))
-        self.decimals = decimals
-
-    def redact(self, event: events_pb.Event) -> events_pb.Event:
-        """Redact an event in place, and return it."""
-        convert(event)  # until a log is upgraded, its events have personal data in fields that this version lacks
-        self._redact_coordinates(event)
-        self._names.rewrite(event)
-        rewrite_places(event, coarse(self.decimals))
-        if self.decimals < BLOCK_DIGITS:
-            for surge in contained(event, job_pb.JobSurge):
-                surge.ClearField("cell")  # cells can be as small as a block
-        return event
-
-    def _redact_coordinates(self, event: events_pb.Event) -> None:
-        """Remove requests, and redact coordinates that are not in a ``Position``."""
-        event.ClearField("request")
-        if event.HasField("courier_online"):
-            online = event.courier_online
-            exact = np.array([online.latitude_e7, online.longitude_e7], np.int64)
-            online.latitude_e7, online.longitude_e7 = coarse(self.decimals)(exact).tolist()
-        elif event.HasField("round_settled"):
-            for name in ("number_deltas", "latitude_e7_deltas", "longitude_e7_deltas", "in_ms"):
-                event.round_settled.ClearField(f"moved_{name}")
 
 
 # --- Reading

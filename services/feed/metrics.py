@@ -1,4 +1,4 @@
-"""Metrics of the change feed and of webhooks."""
+"""Metrics of the change feed."""
 
 from __future__ import annotations
 
@@ -17,25 +17,4 @@ class FeedMetrics:
         )
         self.lag_seconds = Gauge(
             "gig_feed_lag_seconds", "Age of the oldest event that is not published yet", ["market"], registry=registry
-        )
-
-
-class WebhookMetrics:
-    """Metrics of `gig webhooks run`, by subscription."""
-
-    def __init__(self, registry: CollectorRegistry) -> None:
-        self.dead_letters = Counter(
-            "gig_webhook_dead_letters", "Events that could not be delivered", ["subscription"], registry=registry
-        )
-        self.waiting = Gauge(
-            "gig_webhook_waiting_events",
-            "Events that wait for their delivery",
-            ["subscription"],
-            registry=registry,
-        )
-        self.held = Gauge(
-            "gig_webhook_held_events",
-            "Events that the endpoint has refused, or that wait for a refused one",
-            ["subscription"],
-            registry=registry,
         )

@@ -6,7 +6,6 @@ import asyncio
 import logging
 import signal
 from collections.abc import Collection, Coroutine
-from functools import partial
 from typing import Any
 
 from nats.aio.client import Client
@@ -18,11 +17,8 @@ from services.feed import streams
 from services.feed.checkpoints import Checkpoints
 from services.feed.feed import Feed, Target
 from services.feed.messages import Format
-from services.feed.metrics import FeedMetrics, WebhookMetrics
+from services.feed.metrics import FeedMetrics
 from services.feed.streams import EVENTS_CONFIG, FeedError, open_bucket, open_stream
-from services.feed.webhooks.delivery import Webhooks
-from services.feed.webhooks.sending import Retries, Sender
-from services.feed.webhooks.subscriptions import Subscriptions
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.metrics import process_registry, status_page
 from services.runtime.nats import connected
@@ -32,9 +28,9 @@ log = logging.getLogger(__name__)
 
 # A market uses one of these connections while the feed reads its log.
 DATABASE_CONNECTIONS = 4
-# Roles in the cluster.
-FEED, WEBHOOKS = "feed", "webhooks"
-# The user of the NATS servers that may publish, read and deliver events.
+# The role in the cluster.
+FEED = "feed"
+# The user of the NATS servers that may publish and read events.
 USER = "feed"
 SIGNALS = (signal.SIGTERM, signal.SIGINT)
 CHECK_EVERY_S = 1.0
@@ -59,26 +55,6 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
                 await until_stopped(client, run_together(feed.run(), database.watch()))
         finally:
             pool.terminate()
-
-
-async def run_webhooks(settings: ClusterSettings, retries: Retries, *, allow_private: bool, limit_s: float) -> None:
-    """Deliver events to all webhooks until a signal ends the process.
-
-    ``allow_private``: whether endpoints may be in private networks. ``limit_s``: seconds to wait for a response.
-    """
-    registry = process_registry()
-    async with connected(settings, WEBHOOKS, USER) as client:
-        context = client.jetstream()
-        subscriptions = await Subscriptions.open(context)
-        await subscriptions.allow_private(allow_private)
-        sender = partial(Sender, allow_private=allow_private, limit_s=limit_s)
-        webhooks = Webhooks(context, subscriptions, sender, retries, WebhookMetrics(registry))
-        async with (
-            status_page(settings.http_address, registry, lambda: webhooks.ready and client.is_connected) as port,
-            announced(client, settings, WEBHOOKS, port),
-        ):
-            log.info("Delivering to webhooks; metrics and health checks on port %d", port)
-            await until_stopped(client, webhooks.run())
 
 
 async def until_stopped(client: Client, work: Coroutine[Any, Any, None]) -> None:

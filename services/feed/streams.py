@@ -23,11 +23,8 @@ log = logging.getLogger(__name__)
 
 EVENTS = "GIG_EVENTS"
 EVENT_SUBJECTS = "gig.events"
-DEAD_LETTERS = "GIG_DEAD_LETTERS"
-DEAD_LETTER_SUBJECTS = "gig.dead"
-# Key-value buckets: how far the feed has published each market, and the subscriptions of webhooks.
+# A key-value bucket: how far the feed has published each market.
 CHECKPOINTS = "gig-feed"
-SUBSCRIPTIONS = "gig-webhooks"
 
 ANY = "*"
 
@@ -65,19 +62,10 @@ EVENTS_CONFIG = api.StreamConfig(
     allow_direct=True,
     allow_atomic=True,
 )
-DEAD_LETTERS_CONFIG = api.StreamConfig(
-    name=DEAD_LETTERS,
-    description="Events that webhooks could not deliver",
-    subjects=[f"{DEAD_LETTER_SUBJECTS}.>"],
-    max_age=30 * DAY_S,
-    max_bytes=1 << 30,
-    duplicate_window=DUPLICATE_WINDOW_S,
-    allow_direct=True,
-)
 
 
 class FeedError(RuntimeError):
-    """The change feed or the webhooks cannot work. The message says what to do."""
+    """The change feed cannot work. The message says what to do."""
 
 
 async def open_stream(context: JetStreamContext, wanted: api.StreamConfig) -> None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from time import perf_counter
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry, Counter, Histogram, ProcessCollector
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -35,6 +35,8 @@ class MarketMetrics:
     append: Histogram
     stages: Histogram
     lost_events: Counter
+    failing_webhooks: Gauge
+    webhook_lag: Gauge
 
     def observe_stage(self, stage: str, seconds: float) -> None:
         self.stages.labels(self.market_id, stage).observe(seconds)
@@ -60,6 +62,10 @@ class ServiceMetrics:
         )
         text = "Acknowledged events that a failover or a restore of the database has lost"
         self._lost_events = Counter("gig_log_lost_events", text, market, registry=registry)
+        text = "Webhooks that are paused, or whose last attempt failed"
+        self._failing_webhooks = Gauge("gig_webhooks_failing", text, market, registry=registry)
+        text = "Age of the oldest event that a webhook of the operators is sending"
+        self._webhook_lag = Gauge("gig_webhook_lag_seconds", text, market, registry=registry)
         self.loop_lag = loop_lag(registry)
         text = "Requests for routes, also those that failed"
         self.router = Histogram("gig_router_request_seconds", text, registry=registry, buckets=QUICK_S)
@@ -67,12 +73,17 @@ class ServiceMetrics:
     def of(self, market_id: str) -> MarketMetrics:
         """Return the metrics of one market."""
         return MarketMetrics(
-            market_id, self._append.labels(market_id), self._stages, self._lost_events.labels(market_id)
+            market_id,
+            self._append.labels(market_id),
+            self._stages,
+            self._lost_events.labels(market_id),
+            self._failing_webhooks.labels(market_id),
+            self._webhook_lag.labels(market_id),
         )
 
     def remove(self, market_id: str) -> None:
         """Forget a market that this process no longer serves."""
-        for metric in (self._append, self._stages, self._lost_events):
+        for metric in (self._append, self._stages, self._lost_events, self._failing_webhooks, self._webhook_lag):
             metric.remove_by_labels({"market": market_id})
 
 

@@ -38,6 +38,7 @@ class Loop(StrEnum):
     MEASURES = "measures"
     SESSIONS = "sessions"
     WATCHES = "watches"
+    WEBHOOKS = "webhooks"
     TABLES = "tables"
     LOG = "log"
 

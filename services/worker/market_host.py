@@ -57,6 +57,7 @@ from services.worker.streams.publication import Publication
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.attention_sources import DEFAULT_LIMITS, AttentionLimits, OverviewSources
+from services.worker.webhooks.service import WebhookService
 
 log = logging.getLogger(__name__)
 
@@ -145,6 +146,7 @@ class MarketHost:
             self.activity,
             Routes(config.table, router),
         )
+        self.webhooks = WebhookService(self.served, self.failures, self._metrics)
         self.overview = OverviewSources(
             self.served,
             attention_limits,
@@ -276,6 +278,7 @@ class MarketHost:
     async def abandon(self) -> None:
         """Stop without a snapshot, so that the next start replays more of the log."""
         await end_tasks(self._tasks)
+        await self.webhooks.stop()
         await self.memory.projector.close()
         await self.database.lock.release()
         await self._end_following()  # last, because it waits for a load in progress
@@ -325,6 +328,7 @@ class MarketHost:
 
     def _publish(self, batch: Sequence[AppliedEvent]) -> None:
         self._publication.publish(self.measures, self.memory.projector, batch)
+        self.webhooks.publish(batch)
 
     def _open_market(self) -> None:
         config, secret = self.config, secrets.token_bytes(SECRET_BYTES)

@@ -57,6 +57,8 @@ from services.worker.streams.connection import Connection
 from services.worker.views.attention_sources import AttentionLimits
 from services.worker.views.page_tokens import decrypt_token, encrypt_token
 from services.worker.views.past import PastPictures
+from services.worker.webhooks.delivery import WebhookOptions
+from services.worker.webhooks.service import WebhookService
 
 # --- Calls
 
@@ -71,6 +73,7 @@ _SERVICES = (
     AccessService,
     PeopleService,
     PageService,
+    WebhookService,
 )
 # The methods with a function of their own, which has their name, and the class of this function.
 _WITH_FUNCTION: Mapping[str, type[Any]] = {
@@ -115,6 +118,7 @@ class MarketWorker:
             PeopleService(served),
             PayService(served),
             transparency,
+            host.webhooks,
             PageService(host.overview, past),
             OversightService(host.overview, zone_reader, matchers),
             OperationsService(served, host.live_jobs, host.sessions, host.courier_views),
@@ -225,6 +229,8 @@ class MarketRuntime:
         self.host = host = MarketHost(
             shared.pool, config, clock, metrics, settings.snapshot_every, shared.links, limits, self._router
         )
+        own_url = f"{'https' if settings.tls_certificate else 'http'}://{settings.http_address}"
+        host.webhooks.options = WebhookOptions(settings.public_url or own_url, settings.allow_private_endpoints)
         self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
         self._erasures = Erasures(host.erasure_parts, dsn)
         snapshots = Snapshots(host.served, host.snapshots, dsn)

@@ -48,11 +48,6 @@ ALLOWED = {
     ): "part of a sentence",
     ("services/feed/messages.py", "f'{market_id}:{sequence}'"): "a market's id holds no colon",
     ("services/feed/messages.py", "f'{market_id}:{branch}:{sequence}'"): "a market's id holds no colon",
-    ("services/feed/webhooks/undelivered.py", "f'{subject}:{event.event_id}:{event.number}'"): "nobody takes it apart",
-    (
-        "services/feed/webhooks/undelivered.py",
-        "f'{streams.DEAD_LETTER_SUBJECTS}.{subscription_id}'",
-    ): "a subject of NATS; the id has no dot",
     (
         "services/edge/markets/choice.py",
         "', '.join((f'{market_id} ({metres / 1000:.1f} km away)' for market_id, metres in near))",

@@ -43,6 +43,8 @@ from services.worker.methods.transparency_service import TransparencyService
 from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
 from services.worker.views.past import PastPictures
+from services.worker.webhooks.delivery import WebhookOptions
+from services.worker.webhooks.sending import Retries
 from tests.support.broken import HandClock, SolverThread
 from tests.support.hosting import market_host
 from tests.support.signing import plant, signed_channel
@@ -109,6 +111,7 @@ async def hand_market(
     clock = clock or HandClock()
     registry = CollectorRegistry()
     host = market_host(pool, market_id, chosen, clock=clock, registry=registry)
+    host.webhooks.options = WebhookOptions("https://gig.example.com", True, Retries(3, 0.0, 0.0))
     plant(folder)
     development_issuer(folder)
     limits = Limits(Quotas(calls_per_second=10_000, pings_per_second=100_000, capacity=10_000), registry)

@@ -130,6 +130,7 @@ async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) 
     Safe to repeat after a failure.
     """
     await proof_files.delete_of_person(pool, market_id, erased.person_id)
+    await pool.execute(query("delete_webhook"), market_id, erased.person_id, "")
     # Erase texts first: the query finds them through the person's history, which is renamed last.
     await pool.execute(query("erase_texts"), market_id, erased.person_id, list(erased.job_ids))
     for table in TABLES:

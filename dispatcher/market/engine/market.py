@@ -142,6 +142,11 @@ class Market:
         """Return the market time of the last event that was applied, in microseconds."""
         return self.state.time_us
 
+    @property
+    def secret(self) -> bytes:
+        """Return the market's secret, from which the pseudonyms of the change feed follow."""
+        return self.state.secret
+
     def derived_id(self, *parts: str) -> str:
         """Return an identifier that depends on the market and these strings alone, and does not reveal them."""
         return derived_id(self.state.market_id, self.state.secret, *parts)

@@ -137,6 +137,7 @@ def _markets_text(presence: pb.Presence) -> str:
 OF_WORKERS = (
     *("database_url", "postgres_bin", "market", "markets", "policy", "time_zone", "zones", "clock_speed", "roads"),
     *("router", "solver_processes", "matchers", "snapshot_every", "take_over", "first_operator"),
+    "allow_private_endpoints",
     *ATTENTION,
 )
 
@@ -172,6 +173,7 @@ TEXTS = {
     *("database_url", "http_address", "market", "markets"),
     *("policy", "time_zone", "zones", "clock_speed", "roads", "router"),
     *("solver_processes", "matchers", "snapshot_every", "ready_file"),
+    *("public_url", "allow_private_endpoints"),
     *ATTENTION,
     kind=ClusterSettings,
     texts=TEXTS,

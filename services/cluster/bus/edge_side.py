@@ -229,7 +229,7 @@ class EdgeSide:
         await self._connection.subscribe(responses, cb=self._receive)
         await self._connection.subscribe(subjects.unserved(self._edge_id, "*"), cb=self._unserved)
         await self._connection.subscribe(subjects.WORKERS, cb=self._heartbeat)
-        for others in (subjects.EDGES, subjects.FEEDS, subjects.WEBHOOKS):
+        for others in (subjects.EDGES, subjects.FEEDS):
             await self._connection.subscribe(others, cb=self.processes.hear)
 
     async def run(self) -> None:

@@ -10,7 +10,6 @@ WORKERS = f"{ROOT}.presence.worker.*"
 EDGES = f"{ROOT}.presence.edge.*"
 # Heartbeats of the processes that publish events and of those that deliver them, for the list of all processes.
 FEEDS = f"{ROOT}.presence.feed.*"
-WEBHOOKS = f"{ROOT}.presence.webhooks.*"
 # Heartbeats of all processes.
 EVERYBODY = f"{ROOT}.presence.*.*"
 
@@ -51,5 +50,5 @@ def unserved(edge_id: str, market_id: str) -> str:
 
 
 def presence(role: str, process_id: str) -> str:
-    """Return the subject of a process's heartbeats. ``role``: edge, worker, feed or webhooks."""
+    """Return the subject of a process's heartbeats. ``role``: edge, worker or feed."""
     return f"{ROOT}.presence.{role}.{process_id}"

@@ -59,6 +59,8 @@ WIDTHS: Mapping[str, Width] = complete(
         "routes": Width(running=4, waiting=256, per_caller=8),
         # Each uses a connection to the database, which the log needs too.
         "reads": Width(running=8, waiting=256, per_caller=32),
+        # Each waits for an endpoint that may be slow.
+        "webhooks": Width(running=32, waiting=64, per_caller=2),
         # Anybody can make these calls, from many addresses.
         VISITORS: Width(running=2, waiting=64, per_caller=8),
         # Each waits for the index of addresses, or for a geocoder that may be slow.

@@ -202,6 +202,15 @@ groups:
           people: "Jobs, answers, payments or erasures that people saw confirmed no longer exist."
           action: "The server's log names the events. Keep the old primary's data, notify the people concerned, and replicate synchronously."
           page: *page
+      - alert: WebhooksBehind
+        expr: gig_webhooks_failing > 0 or gig_webhook_lag_seconds > 60
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.market }}: a webhook fails or is too slow"
+          people: "Shops and other systems learn too late what happens to their orders."
+          action: "`gig webhooks list` shows the failures. Repair the endpoint and set the webhook again, or remove it. Give a slow one fewer kinds of events."
+          page: *page
       - alert: JobsStuck
         expr: gig_attention_items{kind="stuck_job"} > 0
         for: 5m

@@ -26,7 +26,7 @@ from dispatcher.explain.privacy import (
     redact_job_for_courier,
 )
 from dispatcher.languages.reasons import sentence, with_sentences
-from dispatcher.log import proof_files
+from dispatcher.log import lookups, proof_files
 from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
@@ -85,6 +85,7 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
             await read_trail(pool, market_id, trail, last, queries.policy(served.market).currency_code)
         profile = _profile(served.market, person_id, served.clock.now(), measured_us)
         profile["devices"] = [_plain(device) for device in devices_of(served, person_id)]
+        profile["webhooks"] = [_plain(one) for one in await lookups.webhooks(pool, market_id, person_id)]
         files = {
             "profile.jsonl": _once(profile),
             "locations.jsonl": _lines(locations),

@@ -16,6 +16,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.webhook_service_pb2 import Webhook
 from services.worker.privacy.work_log import EVENT_FIELDS, Fields
 
 SCHEMA_FILE = "schema.json"
@@ -65,6 +66,7 @@ def schema() -> dict[str, Any]:
             ratings=INTEGER,
             blocked_with=_list(TEXT),
             devices=_list(ref(access_pb.Device)),
+            webhooks=_list(ref(Webhook)),
             account=ref(types_pb.PersonBalance),
             profile=ref(people_pb.Profile),
             admission=ref(courier_pb.Admission),

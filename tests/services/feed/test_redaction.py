@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from dispatcher.log.feed_events import FeedRedaction
 from dispatcher.market.job_model.orders import fill_order
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
-from services.feed.messages import FeedRedaction
 
 SECRET = bytes(range(32))
 

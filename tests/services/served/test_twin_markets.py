@@ -44,6 +44,8 @@ LAST = (
     "TransparencyService/EraseMyData",
     "TransparencyService/ContestDecision",
 )
+# Deliveries run by the wall clock, so no webhook exists while jobs change. Its own tests show that it hides offers.
+ONLY_FIRST = "WebhookService/SetWebhook"
 # Its border runs through the couriers' cell, whose centre is HERE.
 STATION = collection(square(HERE[1] + 0.001, HERE[0] - 0.01, 0.02, name="station", rule="queue"))
 # Offers ahead of time, waves, a short wait, and surge that shows its demand and supply with the first job.
@@ -56,7 +58,10 @@ surge = { balance = 0.0, sensitivity = 5.0, tick = "10s" }
 client_limits.trusted_jobs = 50
 """
 # Ids, links and page tokens are random, or keyed with the market's secret.
-OPAQUE = re.compile(r'market-\d+(-[a-z2-7]{16}([._][0-9a-f]{24,})?)?|erased-[0-9a-f]{16}|(?<=page_token: ")[\w-]{22,}')
+OPAQUE = re.compile(
+    r"whsec_[\w+/=]+|"
+    r'market-\d+(-[a-z2-7]{16}([._][0-9a-f]{24,})?)?|erased-[0-9a-f]{16}|(?<=page_token: ")[\w-]{22,}'
+)
 
 
 def near(random: Random, degrees: float) -> LatLng:
@@ -116,7 +121,7 @@ class Twin:
         self._seen.append(str(tracking_pb2.Tracking.FromString(await self.market.worker.respond(tracking))))
         for name in random.choice([[], [], ["CancelJob"], ["ReportReady"], ["QuoteChange", "ChangeJob"]]):
             await self._look(f"JobService/{name}", job_id=job_id)
-        await self._look(*random.choice([one for one in CALLS if one[0] not in LAST]), job_id=job_id)
+        await self._look(*random.choice([one for one in CALLS if one[0] not in (*LAST, ONLY_FIRST)]), job_id=job_id)
 
     # --- couriers
 
@@ -182,6 +187,7 @@ class Twin:
             "content": b"Pickup;Address\n40.75, -73.98;40.76, -73.97\n",
             "statement": "too dear",
             "rater": "ACTOR_CLIENT",
+            "url": "http://127.0.0.1:9/",
             "stars": 4,
             "minor_units": 100,
         }

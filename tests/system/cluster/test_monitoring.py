@@ -28,7 +28,6 @@ MARKETS = ("lyon", "paris")
 PROCESSES = {
     ("edge", "edge-1"),
     ("feed", "feed-1"),
-    ("webhooks", "webhooks-1"),
     ("worker", "worker-1"),
     ("worker", "worker-2"),
 }
@@ -73,7 +72,6 @@ async def observed() -> AsyncIterator[Observed]:
         settings = ("--data-dir", str(cluster.folder), "--prometheus", program, "--port", str(port), "--interval", "1s")
         with (
             running(cluster.folder, "feed", "run", *nats, *database, *address, "feed-1"),
-            running(cluster.folder, "webhooks", "run", *nats, *address, "webhooks-1"),
             running(cluster.folder, "observe", "--edge", url, *settings),
         ):
             client = PrometheusClient(port)

@@ -6,7 +6,6 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
-from functools import partial
 
 import asyncpg
 from nats.aio.client import Client
@@ -19,12 +18,8 @@ from services.feed import streams
 from services.feed.checkpoints import Checkpoints
 from services.feed.feed import Feed, Target
 from services.feed.messages import Format, read_events, sequence_of
-from services.feed.metrics import FeedMetrics, WebhookMetrics
+from services.feed.metrics import FeedMetrics
 from services.feed.streams import EVENTS_CONFIG, open_bucket, open_stream
-from services.feed.webhooks.delivery import Webhooks
-from services.feed.webhooks.sending import Retries, Sender
-from services.feed.webhooks.subscriptions import Subscription, Subscriptions
-from tests.system.feed.receiving import Receiver
 
 _numbers = itertools.count()
 
@@ -68,37 +63,3 @@ async def published(client: Client, market_id: str, until: int) -> list[Msg]:
             if sequence_of(message.headers) == until:
                 break
     return found
-
-
-QUICK = Retries(attempts=12, first_s=0.001, longest_s=0.01)
-# With a short limit for a request, a busy machine would use up the attempts of events that the endpoint accepts.
-PATIENT_S = 600.0
-
-
-@asynccontextmanager
-async def delivering(
-    client: Client, retries: Retries = QUICK, *, allow_private: bool = True, limit_s: float = PATIENT_S
-) -> AsyncIterator[None]:
-    context = client.jetstream()
-    sender = partial(Sender, allow_private=allow_private, limit_s=limit_s)
-    metrics = WebhookMetrics(CollectorRegistry())
-    webhooks = Webhooks(context, await Subscriptions.open(context), sender, retries, metrics)
-    running = asyncio.create_task(webhooks.run())
-    try:
-        yield
-    finally:
-        running.cancel()
-        await asyncio.wait([running])
-
-
-@asynccontextmanager
-async def subscribed(
-    client: Client, receiver: Receiver, market: str, *kinds: str
-) -> AsyncIterator[tuple[Subscriptions, Subscription]]:
-    subscriptions = await Subscriptions.open(client.jetstream())
-    added = await subscriptions.add(receiver.url, [market], kinds)
-    receiver.secret = added.secret
-    try:
-        yield subscriptions, added
-    finally:
-        await subscriptions.remove(added.id)

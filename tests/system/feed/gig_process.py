@@ -1,4 +1,4 @@
-"""Run `gig feed run` and `gig webhooks run` as processes that a test can kill."""
+"""Run `gig feed run` as a process that a test can kill."""
 
 from __future__ import annotations
 

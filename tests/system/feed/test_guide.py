@@ -14,8 +14,8 @@ import pytest
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from dispatcher.core.events import EVENT_KINDS
+from tests.support.receiving import receiving
 from tests.support.tools import require_program
-from tests.system.feed.receiving import receiving
 
 GUIDE_PATH = Path(__file__).parents[3] / "docs/guides/change-feed.md"
 GUIDE = GUIDE_PATH.read_text("utf-8")
@@ -52,8 +52,8 @@ def test_the_table_lists_every_kind_of_event() -> None:
 
 def test_the_guide_fits_the_cluster_that_it_refers_to() -> None:
     cluster = (GUIDE_PATH.parents[1] / "cluster.md").read_text("utf-8")
-    used = re.findall(r"postgresql://\S+|gig (?:feed|webhooks) run --http-address \S+", GUIDE)
-    assert len(used) == 4
+    used = re.findall(r"postgresql://\S+|gig feed run --http-address \S+", GUIDE)
+    assert len(used) == 2
     assert [text for text in used if text not in cluster] == []
 
 

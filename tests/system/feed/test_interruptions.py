@@ -1,4 +1,4 @@
-"""The feed and the webhooks continue by themselves after a restart of NATS and after a restore of a market."""
+"""The feed continues by itself after a restart of NATS and after a restore of a market."""
 
 from __future__ import annotations
 
@@ -19,8 +19,7 @@ from services.feed.streams import CHECKPOINTS, EVENTS_CONFIG, FeedError, filter_
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
-from tests.system.feed.feeding import delivering, feeding, new_market, published, stored, subscribed
-from tests.system.feed.receiving import receiving
+from tests.system.feed.feeding import feeding, new_market, published, stored
 
 Log = list[events_pb.Event]
 
@@ -44,15 +43,14 @@ async def test_after_a_crash_of_nats_no_event_is_missing(
     pool: asyncpg.Pool, own_client: Client, servers: LocalNats, busy_log: Log
 ) -> None:
     market = new_market()
-    async with receiving() as receiver, subscribed(own_client, receiver, market):
-        store = await stored(pool, market, busy_log[:200])
-        async with feeding(pool, own_client, market), delivering(own_client):
-            await receiver.until(50)
-            servers.kill(0)
-            await store.append(busy_log[200:])
-            servers.restart(0)
-            await receiver.until(len(busy_log))
-            messages = await published(own_client, market, len(busy_log))
+    store = await stored(pool, market, busy_log[:200])
+    async with feeding(pool, own_client, market):
+        await published(own_client, market, 50)
+        servers.kill(0)
+        await store.append(busy_log[200:])
+        servers.restart(0)
+        async with connected(ClusterSettings(nats=servers.urls("feed")), "reader", "feed") as reader:
+            messages = await published(reader, market, len(busy_log))
     assert [sequence_of(message.headers) for message in messages] == list(range(1, len(busy_log) + 1))
 
 

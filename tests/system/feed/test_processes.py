@@ -1,4 +1,4 @@
-"""The processes of the feed and of webhooks lose no event when they are killed, and end in order when asked."""
+"""The process of the feed loses no event when it is killed, and ends in order when asked."""
 
 from __future__ import annotations
 
@@ -12,39 +12,29 @@ from nats.aio.client import Client
 from dispatcher.log.store import open_pool
 from gig.v1 import events_pb2 as events_pb
 from services.feed.messages import sequence_of
-from services.feed.webhooks.subscriptions import Subscriptions
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
 from tests.system.feed.feeding import new_market, published, stored
 from tests.system.feed.gig_process import GIG, gig
-from tests.system.feed.receiving import receiving
 from tests.system.in_process import new_database
 
 Log = list[events_pb.Event]
 
 
-async def test_after_the_crash_of_both_processes_no_event_is_missing(
+async def test_after_the_crash_of_the_feed_no_event_is_missing(
     pool: asyncpg.Pool, client: Client, nats: LocalNats, postgres: EmbeddedPostgres, busy_log: Log
 ) -> None:
     market, url = new_market(), nats.urls("feed")
     feed = ("feed", "run", "--nats", url, "--database-url", postgres.dsn, "--market", market)
-    webhooks = ("webhooks", "run", "--nats", url, "--allow-private", "--longest-wait", "0.01")
-    subscriptions = await Subscriptions.open(client.jetstream())
-    async with receiving() as receiver:
-        added = await subscriptions.add(receiver.url, [market], [])
-        receiver.secret = added.secret
-        store = await stored(pool, market, busy_log[:100])
-        async with gig(*feed) as first_feed, gig(*webhooks) as first_webhooks:
-            await receiver.until(20)
-            await store.append(busy_log[100:])
-            await receiver.until(120)
-            await first_feed.end(kill=True)
-            await first_webhooks.end(kill=True)
-        async with gig(*feed) as last_feed, gig(*webhooks) as last_webhooks:
-            await receiver.until(len(busy_log))
-            assert await last_feed.end(kill=False) == 0
-            assert await last_webhooks.end(kill=False) == 0
-    await subscriptions.remove(added.id)
+    store = await stored(pool, market, busy_log[:100])
+    async with gig(*feed) as first:
+        await published(client, market, 20)
+        await store.append(busy_log[100:])
+        await published(client, market, 120)
+        await first.end(kill=True)
+    async with gig(*feed) as last:
+        await published(client, market, len(busy_log))
+        assert await last.end(kill=False) == 0
     messages = await published(client, market, len(busy_log))
     assert [sequence_of(message.headers) for message in messages] == list(range(1, len(busy_log) + 1))
 

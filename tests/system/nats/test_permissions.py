@@ -15,7 +15,7 @@ from nats.js.api import ConsumerConfig
 
 from services.cluster.bus.directory import DOMAIN, NatsDirectory, directory_of_operator
 from services.feed import streams
-from services.feed.streams import DEAD_LETTERS_CONFIG, EVENTS_CONFIG, open_bucket, open_stream
+from services.feed.streams import EVENTS_CONFIG, open_bucket, open_stream
 from services.local.nats import LocalNats, User
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats, flush_all
@@ -49,7 +49,6 @@ OWN = {
         "publish": [
             "gig.events.paris.job_placed",
             "gig.presence.feed.feed-1",
-            "gig.presence.webhooks.webhooks-1",
             "$KV.gig-feed.paris",
         ],
         "subscribe": ["_INBOX.feed.1.*"],
@@ -168,22 +167,18 @@ async def test_no_user_makes_the_server_speak_to_another_user_or_to_a_stream(nat
             assert (await listening[subject].next_msg(60)).data == b"first"
 
 
-async def test_the_feed_publishes_events_and_delivers_them_to_webhooks(nats: LocalNats) -> None:
+async def test_the_feed_publishes_and_reads_events(nats: LocalNats) -> None:
     async with await connected(nats, "feed") as client:
         context = client.jetstream()
         await open_stream(context, EVENTS_CONFIG)
-        await open_stream(context, DEAD_LETTERS_CONFIG)
-        for bucket in (streams.CHECKPOINTS, streams.SUBSCRIPTIONS):
-            opened = await open_bucket(context, bucket)
-            await opened.put("paris", b"1")
-            await opened.delete("paris")
+        opened = await open_bucket(context, streams.CHECKPOINTS)
+        await opened.put("paris", b"1")
+        await opened.delete("paris")
         subject = streams.event_subject("paris", "job_placed")
         await context.publish(subject, b"event")
         assert (await context.get_last_msg(streams.EVENTS, subject)).data == b"event"
-        webhook = await context.pull_subscribe(subject, "webhook", config=ConsumerConfig(filter_subject=subject))
-        (message,) = await webhook.fetch(1)
+        reader = await context.pull_subscribe(subject, "reader", config=ConsumerConfig(filter_subject=subject))
+        (message,) = await reader.fetch(1)
         await message.ack_sync()
-        assert (await webhook.consumer_info()).num_ack_pending == 0
-        await context.delete_consumer(streams.EVENTS, "webhook")
-        letter = await context.publish(f"{streams.DEAD_LETTER_SUBJECTS}.webhook", message.data)
-        assert await context.delete_msg(streams.DEAD_LETTERS, letter.seq)
+        assert (await reader.consumer_info()).num_ack_pending == 0
+        await context.delete_consumer(streams.EVENTS, "reader")

@@ -189,6 +189,7 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         [f"gig_standby_lag_events{{{M}}} 10001+0x300"],
         [f"gig_standby_lag_events{{{M}}} 10000+0x300"],
     ),
+    "WebhooksBehind": (20, [f"gig_webhooks_failing{{{M}}} 1+0x300"], [f"gig_webhooks_failing{{{M}}} 0+0x300"]),
     "FeedBehind": (5, [f"gig_feed_lag_seconds{{{M}}} 61+0x300"], [f"gig_feed_lag_seconds{{{M}}} 60+0x300"]),
     "ProcessLost": (
         5,

@@ -289,6 +289,9 @@ async def request_for(
         return await edit_request(path, reader, dealings["job"], jobs), {"audited-ann"}
     if path == "JobService/ImportJobs":
         return type(request)(request_id=f"audit-{reader}", client_id="audited-shop", content=b"to\nx"), {"audited-shop"}
+    if path.startswith("WebhookService/"):
+        url = {"url": "http://127.0.0.1:9/"} if path.endswith("/SetWebhook") else {}
+        return type(request)(client_id="audited-shop", **url), {"audited-shop"}
     if path == "PageService/ReplayPicture":
         return ParseDict({"time": "2100-01-01T00:00:00Z"}, request), set()
     names = {field.name: field for field in request.DESCRIPTOR.fields}

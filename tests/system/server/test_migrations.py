@@ -17,6 +17,7 @@ from typer.testing import CliRunner
 from dispatcher.core.errors import DamagedLog, OlderDatabase
 from dispatcher.core.messages import copied, value_name
 from dispatcher.log.conversion import convert
+from dispatcher.log.feed_events import FeedRedaction
 from dispatcher.log.files import read_log, write_log
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, open_pool
@@ -36,7 +37,6 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from gig.v1.job_pb2 import Job, JobOutcome, StopPurpose, StopState
 from services.cli.main import app
-from services.feed.messages import FeedRedaction
 from services.local.postgres import EmbeddedPostgres
 from tests.support.hosting import market_host
 from tests.support.kit import HERE, SECRET, Bench

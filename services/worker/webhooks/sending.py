@@ -21,7 +21,6 @@ from aiohttp.connector import Connection
 from standardwebhooks import Webhook
 from yarl import URL
 
-from services.feed.webhooks.subscriptions import Subscription
 from services.runtime.outbound import PrivateAddress, guarded_session
 
 # --- Reading the status
@@ -71,7 +70,7 @@ class _Response(aiohttp.ClientResponse):
 
 # --- Sending
 
-# Seconds for a request and its response, if no option says otherwise.
+# Seconds for a request and its response.
 REQUEST_LIMIT_S = 15.0
 # The share of that time for connecting. It tells an endpoint that is away from one that is slow.
 CONNECT_SHARE = 0.9
@@ -94,6 +93,13 @@ class EndpointResponse:
     @property
     def accepted(self) -> bool:
         return 200 <= self.status < 300
+
+    @property
+    def failure(self) -> str:
+        """Return what the owner of the webhook learns. It does not show which private hosts exist."""
+        if not self.connected:
+            return "cannot connect: the host is down, unknown or in a private network, or its certificate is invalid"
+        return "" if self.accepted else str(self)
 
     def __str__(self) -> str:
         return self.reason or f"HTTP {self.status}"
@@ -123,19 +129,19 @@ class Sender:
     ) -> None:
         await self._session.close()
 
-    async def send(self, subscription: Subscription, event_id: str, body: bytes) -> EndpointResponse:
+    async def send(self, url: str, secret: str, event_id: str, body: bytes) -> EndpointResponse:
         """Send an event once, and return the response. ``event_id``: the same for each attempt."""
         now = datetime.now(UTC)
         headers = {
             "Content-Type": "application/json",
             "webhook-id": event_id,
             "webhook-timestamp": str(int(now.timestamp())),
-            "webhook-signature": Webhook(subscription.secret).sign(event_id, now, body),
+            "webhook-signature": Webhook(secret).sign(event_id, now, body),
         }
         try:
             # A redirect could lead anywhere, and counts as a failure.
             async with self._session.post(
-                _unchanged(subscription.url), data=body, headers=headers, allow_redirects=False
+                _unchanged(url), data=body, headers=headers, allow_redirects=False
             ) as response:
                 return EndpointResponse(response.status, "", _seconds(response.headers.get("Retry-After", "")))
         except _OnlyStatus as found:
@@ -145,7 +151,7 @@ class Sender:
         except TimeoutError:
             return EndpointResponse(0, f"no response within {self._limit_s:g} s")
         except aiohttp.ClientConnectorError as error:
-            hint = f"{error.os_error}: start `gig webhooks run` with --allow-private"
+            hint = f"{error.os_error}: see the setting allow_private_endpoints"
             reason = hint if isinstance(error.os_error, PrivateAddress) else "cannot connect"
             return EndpointResponse(0, reason, connected=False)
         except (aiohttp.ClientError, OSError, ValueError) as error:

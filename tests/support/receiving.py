@@ -28,6 +28,8 @@ class Receiver:
         self.secret = ""
         self.accepted: list[dict[str, Any]] = []
         self.ids: set[str] = set()
+        # The webhook-id of each request.
+        self.attempts: list[str] = []
         self._changed = asyncio.Condition()
 
     async def until(self, count: int) -> None:
@@ -35,9 +37,17 @@ class Receiver:
         async with self._changed:
             await self._changed.wait_for(lambda: len(self.ids) >= count)
 
+    async def until_attempts(self, count: int) -> None:
+        """Wait until this many requests have arrived."""
+        async with self._changed:
+            await self._changed.wait_for(lambda: len(self.attempts) >= count)
+
     async def handle(self, request: web.Request) -> web.StreamResponse:
         event = Webhook(self.secret).verify(await request.read(), dict(request.headers))
         status = self.behaviour(event)
+        async with self._changed:
+            self.attempts.append(request.headers["webhook-id"])
+            self._changed.notify_all()
         if status is None:
             assert request.transport is not None
             request.transport.abort()

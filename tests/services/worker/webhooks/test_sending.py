@@ -8,10 +8,9 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from services.feed.webhooks import sending
-from services.feed.webhooks.sending import EndpointResponse, Sender
-from services.feed.webhooks.subscriptions import Subscription
 from services.runtime.outbound import is_public
+from services.worker.webhooks import sending
+from services.worker.webhooks.sending import EndpointResponse, Retries, Sender
 
 EMPTY = b"Content-Length: 0\r\n\r\n"
 AFTER_THE_STATUS = {
@@ -44,7 +43,7 @@ async def exchange(response: bytes, target: str = "/", *, closes: bool = True) -
     server = await asyncio.start_server(respond, "127.0.0.1", 0)
     url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}{target}"
     async with Sender(allow_private=True, limit_s=600) as sender:
-        found = await sender.send(Subscription("id", url, "whsec_c2VjcmV0"), "1", b"{}")
+        found = await sender.send(url, "whsec_c2VjcmV0", "1", b"{}")
     writers[0].transport.abort()
     server.close()
     return found, targets[0]
@@ -113,10 +112,18 @@ async def test_a_private_address_is_refused_in_every_spelling() -> None:
     hosts = [*(host for address in PRIVATE for host in hosts_for(address)), *(f"[{one}]" for one in PRIVATE_V6)]
     async with Sender(allow_private=False, limit_s=600) as sender:
         for host in hosts:
-            response = await sender.send(Subscription("id", f"http://{host}:9/", "whsec_c2VjcmV0"), "1", b"{}")
+            response = await sender.send(f"http://{host}:9/", "whsec_c2VjcmV0", "1", b"{}")
             assert "private network" in response.reason or response.reason.startswith("InvalidUrl"), host
 
 
 @pytest.mark.parametrize("address", ["93.184.215.14", "2606:4700::1111", "2001:4860::8888", "64:ff9b::5db8:d70e"])
 def test_an_address_on_the_internet_is_public(address: str) -> None:
     assert is_public(address)
+
+
+def test_waits_grow_and_respect_what_the_endpoint_asks_for() -> None:
+    retries = Retries(first_s=1.0, longest_s=100.0)
+    for failed, longest_s in ((1, 1.0), (2, 4.0), (3, 16.0), (9, 100.0)):
+        assert longest_s / 2 <= retries.wait_s(failed) <= longest_s
+    assert retries.wait_s(1, asked_s=50.0) == 50.0
+    assert retries.wait_s(1, asked_s=10_000.0) == 100.0

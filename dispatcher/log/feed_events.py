@@ -1,0 +1,75 @@
+"""Events as they leave a market, by the change feed or a webhook: without names, texts and exact positions."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import numpy as np
+
+from dispatcher.core.ids import SECRET_BYTES, keyed_hash
+from dispatcher.core.messages import contained
+from dispatcher.explain.privacy import BLOCK_DIGITS
+from dispatcher.log.conversion import convert
+from dispatcher.log.event_texts import content_of
+from dispatcher.log.privacy.old_positions import coarse, rewrite_places
+from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+# Decimals of a degree in positions where the policy does not set them: about 1 km.
+DEFAULT_DECIMALS = 2
+# Makes the pseudonyms of the feed differ from all other hashes with the market's secret.
+PURPOSE = b"change feed"
+
+
+def decimals_of(policy: policy_pb.Policy) -> int:
+    """Return the number of decimal places that a policy allows for coordinates in the feed."""
+    return policy.privacy.feed_decimals if policy.privacy.HasField("feed_decimals") else DEFAULT_DECIMALS
+
+
+class FeedRedaction:
+    """Redacts the events of one market.
+
+    ``secret``: the market's secret. ``decimals``: the decimal places that coordinates keep.
+    """
+
+    def __init__(self, secret: bytes, decimals: int) -> None:
+        self._names = Pseudonyms(keyed_hash(secret, PURPOSE, SECRET_BYTES))
+        self.decimals = decimals
+
+    def redact(self, event: events_pb.Event) -> events_pb.Event:
+        """Redact an event in place, and return it."""
+        convert(event)  # until a log is upgraded, its events have personal data in fields that this version lacks
+        self._redact_coordinates(event)
+        self._names.rewrite(event)
+        rewrite_places(event, coarse(self.decimals))
+        if self.decimals < BLOCK_DIGITS:
+            for surge in contained(event, job_pb.JobSurge):
+                surge.ClearField("cell")  # cells can be as small as a block
+        return event
+
+    def _redact_coordinates(self, event: events_pb.Event) -> None:
+        """Remove requests, and redact coordinates that are not in a ``Position``."""
+        event.ClearField("request")
+        if event.HasField("courier_online"):
+            online = event.courier_online
+            exact = np.array([online.latitude_e7, online.longitude_e7], np.int64)
+            online.latitude_e7, online.longitude_e7 = coarse(self.decimals)(exact).tolist()
+        elif event.HasField("round_settled"):
+            for name in ("number_deltas", "latitude_e7_deltas", "longitude_e7_deltas", "in_ms"):
+                event.round_settled.ClearField(f"moved_{name}")
+
+
+def as_json(market_id: str, event: events_pb.Event) -> bytes:
+    """Return the body of the message for a redacted event."""
+    # "type", "timestamp" and "data" are the names that the Standard Webhooks specification recommends.
+    data: dict[str, Any] = {
+        "type": event.WhichOneof("body"),
+        "timestamp": event.time.ToJsonString(),
+        "market": market_id,
+        "sequence": event.sequence,
+        "data": content_of(event),
+    }
+    return json.dumps(data, separators=(",", ":")).encode()

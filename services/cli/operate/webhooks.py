@@ -1,0 +1,75 @@
+"""`gig webhooks`: manage the webhooks of a running server."""
+
+from __future__ import annotations
+
+import json
+from typing import Annotated
+
+import typer
+from rich.table import Table
+
+from gig.v1 import webhook_service_pb2 as pb
+from services.cli import options
+from services.cli.connection import RunningServer, with_server
+from services.cli.failures import FAILED, fail
+from services.cli.operate import finding
+from services.cli.output import print_table
+
+webhooks_app = typer.Typer(help="Deliver events to HTTP endpoints.", no_args_is_help=True)
+
+Name = Annotated[str, typer.Option(help="Your name for a webhook that gets the market's events.", show_default=False)]
+Client = Annotated[str, typer.Option(help="Instead of --name: the client whose jobs it gets.", show_default=False)]
+
+
+@webhooks_app.command("set")
+@with_server
+def set_webhook(
+    server: RunningServer,
+    url: Annotated[str, typer.Argument(help="Address of the endpoint: https://…", metavar="URL")],
+    name: Name = "",
+    client: Client = "",
+    kind: Annotated[str, typer.Option(help="Kinds of events, separated by commas.", show_default="all")] = "",
+    skip: Annotated[str, typer.Option(help="Id of a failed message to leave out.", show_default=False)] = "",
+) -> None:
+    """Add or change a webhook, or continue a paused one. Prints the secret of its signatures."""
+    kinds = kind.replace(",", " ").split()
+    request = pb.SetWebhookRequest(client_id=client, name=name, url=url, kinds=kinds, skip_message_id=skip)
+    with server.client() as operator:
+        print(operator.call(request).secret)
+
+
+@webhooks_app.command("list")
+@with_server
+def list_webhooks(server: RunningServer, as_json: options.Json = False) -> None:
+    """List the webhooks of operators and clients, with their failures."""
+    with server.client() as operator:
+        found = operator.call(pb.ListWebhooksRequest())
+    if as_json:
+        print(json.dumps(finding.as_data(found)))
+        return
+    table = Table("webhook", "URL", "kinds", "state", "failure", "failed message")
+    print_table(table, map(_cells, found.webhooks))
+
+
+def _cells(one: pb.Webhook) -> tuple[str, ...]:
+    name, state = one.name or f"client {one.client_id}", "paused" if one.paused else "active"
+    return name, one.url, ",".join(one.kinds) or "all", state, one.failure, one.failed_message_id
+
+
+@webhooks_app.command("test")
+@with_server
+def send_test(server: RunningServer, name: Name = "", client: Client = "") -> None:
+    """Let the server send a signed message of the type webhook_test."""
+    with server.client() as operator:
+        if failure := operator.call(pb.TestWebhookRequest(client_id=client, name=name)).failure:
+            fail(f"the endpoint did not accept the message: {failure}", FAILED)
+    print("The endpoint accepted the message.")
+
+
+@webhooks_app.command()
+@with_server
+def remove(server: RunningServer, name: Name = "", client: Client = "") -> None:
+    """Remove a webhook. Its waiting messages are not delivered."""
+    with server.client() as operator:
+        if not operator.call(pb.DeleteWebhookRequest(client_id=client, name=name)).deleted:
+            fail("there is no such webhook: `gig webhooks list` shows the existing ones", FAILED)

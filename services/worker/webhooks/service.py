@@ -1,0 +1,191 @@
+"""WebhookService: keep the webhooks of a market, and run one task for each."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import secrets
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+
+import asyncpg
+from yarl import URL
+
+from dispatcher.core.errors import InvalidField, MarketUnavailable, NotFound, StaleWriter, WrongState
+from dispatcher.core.events import EVENT_KINDS
+from dispatcher.core.ids import SECRET_BYTES
+from dispatcher.log import lookups
+from dispatcher.log.sql import DATABASE_ERRORS, query
+from gig.v1 import webhook_service_pb2 as pb
+from services.calls.call import Call
+from services.runtime.metrics import MarketMetrics
+from services.runtime.tasks import end_tasks, start_task
+from services.worker.failures import Failures, Loop
+from services.worker.host.applied_event import AppliedEvent
+from services.worker.host.served_market import ServedMarket
+from services.worker.webhooks.delivery import Delivery, EventDelivery, JobDelivery, WebhookOptions
+from services.worker.webhooks.sending import Sender, trial_event
+
+# Wall seconds until work continues after an error of the market or the database.
+RETRY_S = 1.0
+# Wall seconds for the response to a test. Commands give up on their call after 10 s.
+TEST_LIMIT_S = 8.0
+
+
+class WebhookService:
+    """Deliveries begin when the market resumes, so a standby sends nothing. Set ``options`` before that."""
+
+    def __init__(self, served: ServedMarket, failures: Failures, metrics: MarketMetrics) -> None:
+        self._served, self._failures, self._metrics = served, failures, metrics
+        self._pool, self.options = served.database.pool, WebhookOptions()
+        self._by_name: dict[str, EventDelivery] = {}
+        self._by_client: dict[str, JobDelivery] = {}
+        # The tasks of deliveries, by client and name, and the tasks that start and end them, which take turns.
+        self._deliveries: dict[tuple[str, str], asyncio.Task[None]] = {}
+        self._updates: set[asyncio.Task[None]] = set()
+        self._turn, self._stopped = asyncio.Lock(), False
+
+    # --- Calls
+
+    async def set_webhook(self, call: Call[pb.SetWebhookRequest]) -> pb.SetWebhookResponse:
+        request = call.request
+        _check(request)
+        secret = "whsec_" + base64.b64encode(secrets.token_bytes(SECRET_BYTES)).decode()
+        row = await self._change(
+            "set_webhook",
+            request.client_id,
+            request.name,
+            request.url,
+            [*request.kinds],
+            secret,
+            request.skip_message_id,
+        )
+        return pb.SetWebhookResponse(secret=row["secret"])
+
+    async def list_webhooks(self, call: Call[pb.ListWebhooksRequest]) -> pb.ListWebhooksResponse:
+        pool = await self._served.current_tables()
+        found = await lookups.webhooks(pool, self._served.market_id, call.request.client_id)
+        return pb.ListWebhooksResponse(webhooks=found)
+
+    async def test_webhook(self, call: Call[pb.TestWebhookRequest]) -> pb.TestWebhookResponse:
+        row = await self._row("webhook", call.request.client_id, call.request.name)
+        async with Sender(allow_private=self.options.allow_private, limit_s=TEST_LIMIT_S) as sender:
+            response = await sender.send(row["url"], row["secret"], *trial_event())
+        return pb.TestWebhookResponse(failure=response.failure)
+
+    async def delete_webhook(self, call: Call[pb.DeleteWebhookRequest]) -> pb.DeleteWebhookResponse:
+        try:
+            await self._change("delete_webhook", call.request.client_id, call.request.name)
+        except NotFound:
+            return pb.DeleteWebhookResponse()
+        return pb.DeleteWebhookResponse(deleted=True)
+
+    async def _row(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
+        """Run a statement about one webhook, and return its row. Raises NotFound."""
+        pool = await self._served.current_tables()
+        if client_id in self._served.being_erased:
+            raise WrongState("BEING_ERASED", "this person is being erased")
+        row = await pool.fetchrow(query(statement), self._served.market_id, client_id, name, *values)
+        if row is None:
+            raise NotFound("webhook", name or client_id)
+        return row
+
+    async def _change(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
+        """Change a webhook while its task is not running. Afterwards the table decides, also if the call fails."""
+        async with self._turn:
+            self._update_soon()
+            await self._end(client_id, name)
+            return await self._row(statement, client_id, name, *values)
+
+    # --- Tasks
+
+    def publish(self, batch: Sequence[AppliedEvent]) -> None:
+        """Wake the webhooks that durable events concern."""
+        for applied in batch:
+            if applied.kind == "market_resumed":
+                self._update_soon(resumed_after=applied.event.sequence - 1)
+            elif self._deliveries:
+                self._note(applied)
+
+    def _note(self, applied: AppliedEvent) -> None:
+        if applied.kind == "erasure_completed":
+            self._update_soon()
+        for delivery in self._by_name.values():
+            delivery.note(applied.kind)
+        for job in applied.jobs:
+            if job.client_id in self._by_client:
+                self._by_client[job.client_id].note(job)
+
+    async def stop(self) -> None:
+        """End all tasks. The next process that serves the market repeats the requests that were in progress."""
+        self._stopped = True
+        await end_tasks(self._updates)
+        for key in [*self._deliveries]:
+            await self._end(*key)
+
+    def _update_soon(self, resumed_after: int = 0) -> None:
+        if not self._stopped:
+            start_task(self._persist(partial(self._update, resumed_after)), self._updates)
+
+    async def _update(self, resumed_after: int) -> None:
+        """Run a task for each row of the table, and no others.
+
+        ``resumed_after``: the last event of a log that was just loaded. All tasks then begin again, because the log
+        can have lost events, or hold some that nobody has published.
+        """
+        market_id = self._served.market_id
+        async with self._turn:
+            if resumed_after:
+                for key in [*self._deliveries]:
+                    await self._end(*key)
+                if not await self._pool.fetchrow(query("webhooks"), market_id, ""):
+                    return
+                await (await self._served.current_tables()).execute(query("rewind_webhooks"), market_id, resumed_after)
+            found = await self._pool.fetch(query("webhooks"), market_id, "")
+            rows = {(row["client_id"], row["name"]): row for row in found}
+            for key in self._deliveries.keys() - rows.keys():
+                await self._end(*key)
+            for key in rows.keys() - self._deliveries.keys():
+                self._deliveries[key] = asyncio.create_task(self._persist(self._add(rows[key]).run))
+        named, of_clients = self._by_name.values(), self._by_client.values()
+        self._metrics.failing_webhooks.set_function(lambda: sum(bool(one.failure) for one in (*named, *of_clients)))
+        self._metrics.webhook_lag.set_function(lambda: max((one.lag_s for one in named), default=0.0))
+
+    def _add(self, row: asyncpg.Record) -> Delivery:
+        if row["client_id"]:
+            return self._by_client.setdefault(row["client_id"], JobDelivery(self._served, row, self.options))
+        return self._by_name.setdefault(row["name"], EventDelivery(self._served, row, self.options))
+
+    async def _end(self, client_id: str, name: str) -> None:
+        if task := self._deliveries.pop((client_id, name), None):
+            self._by_client.pop(client_id, None)
+            self._by_name.pop(name, None)
+            await end_tasks([task])
+
+    async def _persist(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Repeat the work until it ends without an error."""
+        while True:
+            try:
+                return await work()
+            except Exception as error:  # no webhook may end the market
+                if not isinstance(error, (MarketUnavailable, StaleWriter, *DATABASE_ERRORS)):
+                    self._failures.report(Loop.WEBHOOKS, error, "delivering to a webhook")
+            await asyncio.sleep(RETRY_S)
+
+
+def _check(request: pb.SetWebhookRequest) -> None:
+    """Raise InvalidField unless the request describes a webhook."""
+    if bool(request.client_id) == bool(request.name):
+        raise InvalidField("name", "set either a name or a client")
+    for kind in request.kinds:
+        if request.client_id:
+            raise InvalidField("kinds", "must be empty for the webhook of a client")
+        if kind not in EVENT_KINDS:
+            raise InvalidField("kinds", f"there is no kind of event {kind!r}; choose from {', '.join(EVENT_KINDS)}")
+    try:
+        url = URL(request.url)
+        is_valid = url.scheme in ("http", "https") and url.host and request.url.isprintable()
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        raise InvalidField("url", "must begin with https:// or http:// and name a host")
