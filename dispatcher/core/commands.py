@@ -191,6 +191,20 @@ class SettleMonth:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CorrectShift:
+    """Correct or add a shift.
+
+    ``shifts``: the courier's shift with the requested id, and those in the requested time. They are complete up to
+    ``until_us``, the market time of the call or of the start of a running shift.
+    """
+
+    operator_id: str
+    asked: months_pb.CorrectShiftRequest
+    shifts: tuple[months_pb.Shift, ...]
+    until_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ReverseEntry:
     """Reverse a payment, write-off or netting. ``entry``: its event, or None if the person has none to reverse."""
 
@@ -293,6 +307,13 @@ class ObserveQueues:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EndLostJobs:
     """End a courier's jobs once contact has been lost for longer than the policy allows."""
+
+    courier_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndLongShift:
+    """End the shift of a courier who is paid by the hour, and has probably forgotten to go offline."""
 
     courier_id: str
 

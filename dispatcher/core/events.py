@@ -16,6 +16,7 @@ from dispatcher.core.complete import IncompleteTable, complete, known
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.months_pb2 import Shift
 
 # --- Kinds of events
 
@@ -175,6 +176,9 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "courier_offline": EventKind(
             _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.STREAM, about_person=True
         ),
+        "courier_break_set": EventKind(
+            _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY, about_person=True
+        ),
         "courier_destination_set": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
         "courier_clock_estimated": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
         "queue_joined": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
@@ -304,6 +308,11 @@ def paid_for(body: Any) -> tuple[str, str]:
     return job_id, getattr(body, "review_id", "")
 
 
+def shift_in(event: events_pb.Event) -> Shift:
+    """Return the shift that an event adds to a timesheet or corrects. Without one, the result has no id."""
+    return (event.courier_offline if event.HasField("courier_offline") else event.operator_acted.intervention).shift
+
+
 def people_of_access(body: events_pb.DataAccessed) -> list[str]:
     """Return the people whose data was read by privileged access. One empty id stands for everyone in the market."""
     return [*body.subject_ids] or [""]
@@ -338,6 +347,7 @@ _JOBS = {body: reader(kind.jobs) for body, kind in EVENT_KINDS.items() if kind.j
 _COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(
     {
         "courier_online": _courier_id,
+        "courier_break_set": _courier_id,
         "courier_offline": _courier_id,
         "job_released": _courier_id,
         "job_handed_over": _courier_id,

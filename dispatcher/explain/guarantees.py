@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from dispatcher.core.formatting import choice_text
-from dispatcher.core.times import SECOND, WEEK_US, span
+from dispatcher.core.times import HOUR_US, SECOND, WEEK_US, span
 from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import amount
 from dispatcher.money.tariffs import BASIS_POINTS
+from dispatcher.money.wages import LONG_SHIFT_US
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -34,6 +35,17 @@ def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH) -> Iterat
     for row in floor.per_job:
         if row.per_mile_thousandths or row.per_minute_thousandths or row.minimum:
             yield _job_sentence(row, currency, language)
+
+
+def wage_sentences(wage: int, currency: str, language: Language = ENGLISH) -> list[str]:
+    """Return the terms of a courier who is paid by the hour; none for a wage of 0. ``wage``: minor units."""
+    messages = (
+        N_("You are paid by the hour: {amount} gross, also while you wait, but not during breaks."),
+        N_("Jobs pay nothing more, except tips and expenses. Missing positions never hold your wages."),
+        N_("The system ends a shift after {hours} hours. You can contest each correction of your timesheet."),
+    )
+    hourly = amount(wage, currency, language)
+    return [language.gettext(one, amount=hourly, hours=LONG_SHIFT_US // HOUR_US) for one in messages] if wage else []
 
 
 def comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:

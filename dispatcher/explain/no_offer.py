@@ -178,6 +178,8 @@ def _why_unavailable(market: Market, courier_id: str, body: events_pb.RoundSettl
     courier = queries.couriers(market).get(courier_id)
     if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
         return "you were offline"
+    if courier.HasField("break_start_time"):
+        return "you were on a break"
     if queries.numbers_by_id(market).get(courier_id) in SetAside.of_round(body).stale:
         return STALE_POSITION
     if courier.offer_id:

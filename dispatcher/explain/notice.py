@@ -13,7 +13,7 @@ from google.protobuf.duration_pb2 import Duration
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import SECOND, span
-from dispatcher.explain.guarantees import guarantees
+from dispatcher.explain.guarantees import guarantees, wage_sentences
 from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import amount
 from dispatcher.policy.defaults import DAY_S
@@ -45,13 +45,17 @@ def _topics(policy: pb.Policy, language: Language) -> list[list[str]]:
         "If your positions do not support a payment, for example for waiting, expenses or a guarantee, the system "
         "holds it until a human decides."
     )
+    hourly = wage_sentences(policy.employment.hourly_wage, policy.currency_code, language)
+    by_job = [
+        [sentence for tariff in policy.pays for sentence in _pay(tariff, policy, language)],
+        [*guarantees(policy, language)] or [language.gettext("No pay is guaranteed beyond that of each job.")],
+    ]
     return [
         [*_monitoring(policy.privacy, language)],
         [language.gettext(automated)],
         [*_matching(policy.matching, language)],
         [*_declining(policy, language)],
-        [sentence for tariff in policy.pays for sentence in _pay(tariff, policy, language)],
-        [*guarantees(policy, language)] or [language.gettext("No pay is guaranteed beyond that of each job.")],
+        *([hourly] if hourly else by_job),
         [language.gettext(held)],
         standing_rule_sentences(policy, language) or [language.gettext("No rule changes the standing of accounts.")],
         [language.gettext(by_humans)],

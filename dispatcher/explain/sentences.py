@@ -6,6 +6,7 @@ A sentence is English unless the caller passes a language of ``dispatcher.explai
 from __future__ import annotations
 
 from datetime import tzinfo
+from zoneinfo import ZoneInfo
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
@@ -72,6 +73,7 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after the pickup."),
         pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
         pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
+        pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("An operator corrected your timesheet."),
         pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
         pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("An operator settled {amount} of your account: {reference}."),
         pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your account."),
@@ -303,6 +305,8 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     )
     if about.kind == pb.INTERVENTION_KIND_ASSIGN_JOB and len(about.job_ids) > 1:
         did = language.gettext("An operator chose the courier of {count} jobs.", count=len(about.job_ids))
+    if about.HasField("shift"):
+        return joined(did, *_shift_sentences(body, language), _reason(about.reason, language))
     if about.kind == pb.INTERVENTION_KIND_ADJUST_PAY and about.job_ids:
         did = language.gettext("An operator adjusted your pay for job {job}.", job=about.job_ids[0])
     violations = "; ".join([*about.accepted_violations, *(sentence(why, language) for why in about.why)])
@@ -315,6 +319,26 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
         language.gettext("The operator accepted that: {violations}.", violations=violations) if violations else "",
         _reason(about.reason, language),
     )
+
+
+def _shift_sentences(body: events_pb.OperatorActed, language: Language) -> list[str]:
+    """Describe a shift before and after its correction."""
+    about, language = body.intervention, language.in_zone(ZoneInfo(body.intervention.time_zone))
+    versions = (
+        (about.earlier_shift, N_("Before: {start} to {end}, {breaks} of breaks, {amount} gross.")),
+        (about.shift, N_("Now: {start} to {end}, {breaks} of breaks, {amount} gross.")),
+    )
+    return [
+        language.gettext(
+            message,
+            start=moment(micros(shift.start_time), language),
+            end=moment(micros(shift.end_time), language),
+            breaks=language.duration(shift.breaks.seconds),
+            amount=amount(shift.gross_minor_units, body.postings.currency_code, language),
+        )
+        for shift, message in versions
+        if shift.shift_id
+    ]
 
 
 def stop_name(purpose: job_pb.StopPurpose, stop_id: int, language: Language) -> str:

@@ -42,6 +42,10 @@ SENTENCES = complete(
         # Other pay.
         pb.REASON_CODE_ADJUSTMENT: N_("adjustment by an operator"),
         pb.REASON_CODE_CORRECTION: N_("correction by an operator"),
+        pb.REASON_CODE_WAGES: N_("{duration} × {rate}/h"),
+        pb.REASON_CODE_CORRECTED_WAGES: N_("{duration} × {rate}/h, less {amount} before the correction"),
+        pb.REASON_CODE_LONG_SHIFT: N_("the shift has lasted {duration}"),
+        pb.REASON_CODE_BREAK: N_("the courier began a break"),
         pb.REASON_CODE_HELD: N_("held for a review"),
         pb.REASON_CODE_RELEASED: N_("released after a review"),
         pb.REASON_CODE_REVIEW_COMPENSATION: N_("compensation decided by review {name}"),

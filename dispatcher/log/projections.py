@@ -9,7 +9,7 @@ from typing import Any
 
 from dispatcher.core.complete import complete
 from dispatcher.core.errors import LogRewound, TablesBehind
-from dispatcher.core.events import WITH_POSTINGS, Use, bodies_for, paid_for, people_of_access
+from dispatcher.core.events import WITH_POSTINGS, Use, bodies_for, paid_for, people_of_access, shift_in
 from dispatcher.core.times import event_occurred_us, span
 from dispatcher.explain.index import decisions_of
 from dispatcher.explain.timeline.subjects import jobs_in_history, people_in_history, texts_of, words_in
@@ -43,6 +43,8 @@ class Rows:
     # sequence, leg, time, worker_id, job_id, review_id, kind of line, amount, currency, rule
     pay: list[tuple[int, int, int, str, str, str, int, int, str, str, bytes, int]] = field(default_factory=list)
     accounts: Entries = field(default_factory=Entries)
+    # shift_id -> sequence, courier_id, start and end in Unix seconds
+    shifts: dict[int, tuple[int, str, int, int]] = field(default_factory=dict)
     # courier_id, sequence, time, phase
     phases: list[tuple[str, int, int, int]] = field(default_factory=list)
     # (job_id, rater) -> rater_id, rated_id, sequence, body
@@ -80,6 +82,14 @@ class Rows:
         if kind in WITH_POSTINGS:
             self._add_pay(event, getattr(event, kind), at_us)
             self.accounts.add(event, getattr(event, kind))
+            if (shift := shift_in(event)).shift_id:
+                courier_id = event.courier_offline.courier_id or event.operator_acted.intervention.courier_id
+                self.shifts[shift.shift_id] = (
+                    event.sequence,
+                    courier_id,
+                    shift.start_time.seconds,
+                    shift.end_time.seconds,
+                )
         add = _ROWS.get(kind)
         if add is not None:
             add(self, event.sequence, getattr(event, kind), at_us)
@@ -183,6 +193,7 @@ class Projections:
             await self._insert(connection, "project_accounts", rows.accounts.rows)
             for name, settled in rows.accounts.settlements:
                 await connection.execute(query(name), self._market_id, *settled)
+            await self._insert(connection, "project_shifts", [(key, *row) for key, row in rows.shifts.items()])
             await self._insert(connection, "project_phases", rows.phases)
             await self._insert(connection, "project_ratings", [(*key, *row) for key, row in rows.ratings.items()])
             await self._insert(connection, "project_decisions", rows.decisions)

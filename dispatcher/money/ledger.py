@@ -19,6 +19,7 @@ TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
 # Lines that clients pay to couriers in addition to the fare. They do not count as earnings.
 PASSED_ON = frozenset({TIP, EXPENSE})
 CANCELLATION = types_pb.PRICE_LINE_KIND_CANCELLATION
+WAGES = types_pb.PRICE_LINE_KIND_WAGES
 CLIENT, COURIER, REVIEWER = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_REVIEWER
 PLATFORM, TAX = types_pb.ACCOUNT_PLATFORM, types_pb.ACCOUNT_TAX
 ACCOUNTS = max(types_pb.Account.values()) + 1
@@ -213,7 +214,7 @@ def _word(kind: job_pb.ExpenseKind) -> Value:
 
 def top_up(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> types_pb.Postings | None:
     """Return the postings of a guarantee that tops up pay, or None without a line."""
-    return None if line is None else _from_platform(COURIER, courier_id, currency, line)
+    return None if line is None else from_platform(COURIER, courier_id, currency, line)
 
 
 def adjustment(
@@ -221,7 +222,7 @@ def adjustment(
 ) -> types_pb.Postings | None:
     """Return the postings that compensate a courier or a client, or None for 0."""
     line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, why=why)
-    return _from_platform(account, holder_id, currency, line) if amount else None
+    return from_platform(account, holder_id, currency, line) if amount else None
 
 
 def refundable(job: job_pb.Job) -> int:
@@ -254,10 +255,10 @@ def _refunded_tax(job: job_pb.Job, refunded: int) -> int:
 def review_pay(reviewer_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
     """Return the postings of a reviewer's pay for one review, or None for 0."""
     line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_PIECE, minor_units=amount, why=why)
-    return _from_platform(REVIEWER, reviewer_id, currency, line) if amount else None
+    return from_platform(REVIEWER, reviewer_id, currency, line) if amount else None
 
 
-def _from_platform(
+def from_platform(
     account: types_pb.Account, holder_id: str, currency: str, line: types_pb.PriceLine
 ) -> types_pb.Postings:
     """Return the postings of an amount that the platform pays to one account."""

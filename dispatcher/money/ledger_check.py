@@ -7,11 +7,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from dispatcher.core.complete import known
-from dispatcher.core.events import BODIES, paid_for
+from dispatcher.core.events import BODIES, paid_for, shift_in
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import why_of
 from dispatcher.money.accounts import SETTLEMENT, OpenAccounts, balances_of, changes_of, post
 from dispatcher.money.ledger import CANCELLATION, WORKERS, balance
+from dispatcher.money.wages import shift_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -37,6 +38,7 @@ class LedgerCheck:
     A settlement has a reference. Unless it is for one month, it never exceeds the balance of its account.
     A reversal is the opposite of an entry that is not reversed yet.
     Held money counts as paid, and a review releases no more than was held.
+    A courier who is paid by the hour gets nothing for a job. The postings of a shift add up to its time x its wage.
 
     ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
     ``refunded``: total of the clients' refunds. ``balances``: the accounts that are open.
@@ -59,6 +61,9 @@ class LedgerCheck:
     # By sequence: what each payment, write-off and netting has changed, unless it is reversed.
     _entries: dict[int, Counter[tuple[str, types_pb.Account]]] = field(default_factory=dict)
     _settled: set[str] = field(default_factory=set)
+    # The hourly wage by courier, and the posted wages by shift.
+    _hourly: dict[str, int] = field(default_factory=dict)
+    _wages: Counter[int] = field(default_factory=Counter)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
         """Yield a sentence for each amount of the event that is wrong."""
@@ -69,6 +74,10 @@ class LedgerCheck:
         postings = getattr(body, "postings", None)
         violations = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
         violations += [*self._check_refund(body), *self._check_held(body)]
+        if (shift := shift_in(event)).shift_id:
+            self._wages[shift.shift_id] += _total(body.postings, COURIER)
+            due = shift_of(shift.start_time.seconds, shift.end_time.seconds, shift.breaks.seconds, shift.hourly_wage)
+            violations += _check_amount("the shift is paid", self._wages[shift.shift_id], due.gross_minor_units)
         if name == "operator_acted" and body.intervention.person_id:
             violations += self._check_entry(event.sequence, body)
         if postings is not None:
@@ -81,6 +90,8 @@ class LedgerCheck:
         match body:
             case events_pb.PolicySet():
                 self.currency = body.policy.currency_code
+            case events_pb.CourierOnline():
+                self._hourly[body.courier_id] = body.hourly_wage
             case events_pb.JobQuoted() | events_pb.JobPlaced():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
             case events_pb.OfferMade():
@@ -169,6 +180,7 @@ class LedgerCheck:
             if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
                 advances = (leg for leg in body.postings.legs if leg.why.code == types_pb.REASON_CODE_LATE_WORK)
                 pay += body.top_up.minor_units + sum(leg.minor_units for leg in advances if not leg.held)
+                pay = 0 if self._hourly.get(body.courier_id) else pay
                 yield from _check_amount(f"the client of job {job_id} is charged", -_total(body.postings, CLIENT), fare)
                 yield from _check_amount(f"the courier of job {job_id} is paid", _total(body.postings, COURIER), pay)
             elif isinstance(body, events_pb.JobFailed) and (charged := _fare_charged(body.postings)) > fare:

@@ -12,7 +12,7 @@ from datetime import date, datetime, timedelta, tzinfo
 from dispatcher.core.time_zones import day_start_us
 from dispatcher.core.times import SECOND
 from dispatcher.money import accounts
-from dispatcher.money.ledger import CLIENT, EXPENSE, TAX, TIP
+from dispatcher.money.ledger import CLIENT, EXPENSE, TAX, TIP, WAGES
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -60,7 +60,7 @@ def amounts_of(postings: types_pb.Postings) -> dict[tuple[str, types_pb.Account]
     """Return the amounts of an event's postings by person and account. ``open`` is the change of the balance."""
     people: dict[tuple[str, types_pb.Account], Counter[str]] = defaultdict(Counter)
     for posting in (*postings.legs, *postings.transfers):
-        if posting.holder_id:
+        if posting.holder_id and posting.line != WAGES:  # a month takes its wages from the timesheet
             amounts, amount = people[posting.holder_id, posting.account], sign_of(posting.account) * posting.minor_units
             amounts[_AMOUNT_OF_LINE.get(posting.line, "work")] += amount
             if not postings.on_account and posting.line not in accounts.TRANSFERS:

@@ -141,6 +141,11 @@ def offline(body: pb.CourierOffline, words: Narrator) -> str:
     return joined(sentence, top_up(body.top_up, body.postings.currency_code, words), because(body.reason, words))
 
 
+def break_set(body: pb.CourierBreakSet, words: Narrator) -> str:
+    message = N_("{courier} began a break.") if body.on_break else N_("{courier} ended a break.")
+    return words.gettext(message, courier=body.courier_id)
+
+
 def destination_set(body: pb.CourierDestinationSet, words: Narrator) -> str:
     is_set = body.HasField("destination")
     message = N_("{courier} set a destination.") if is_set else N_("{courier} removed a destination.")

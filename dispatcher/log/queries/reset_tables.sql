@@ -5,6 +5,7 @@ WITH
     history AS (DELETE FROM job_history WHERE market_id = $1),
     pay AS (DELETE FROM pay_line WHERE market_id = $1),
     accounts AS (DELETE FROM account_entry WHERE market_id = $1),
+    shifts AS (DELETE FROM shift WHERE market_id = $1),
     phases AS (DELETE FROM courier_phase WHERE market_id = $1),
     ratings AS (DELETE FROM rating WHERE market_id = $1),
     decisions AS (DELETE FROM decision WHERE market_id = $1),

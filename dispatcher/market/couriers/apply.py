@@ -51,6 +51,17 @@ def courier_closing(state: MarketState, event: Event) -> None:
     refresh_courier(state, courier)
 
 
+def courier_break_set(state: MarketState, event: Event) -> None:
+    courier = state.couriers[event.courier_break_set.courier_id]
+    if not event.courier_break_set.on_break:
+        courier.breaks.seconds += event.time.seconds - (courier.break_start_time.seconds or event.time.seconds)
+        courier.break_end_time.CopyFrom(event.time)
+        courier.ClearField("break_start_time")
+    elif not courier.HasField("break_start_time"):
+        courier.break_start_time.CopyFrom(event.time)
+    refresh_courier(state, courier)
+
+
 def courier_offline(state: MarketState, event: Event) -> None:
     body = event.courier_offline
     add_earnings(state, body.courier_id, body.postings)
@@ -60,6 +71,7 @@ def courier_offline(state: MarketState, event: Event) -> None:
         latitude, longitude = scattered_e7(number, *map(to_e7, state.columns.last_point(number)))
         state.departed[number] = cell_at(latitude / E7, longitude / E7, state.policy.surge.resolution)
     courier.closing = False
+    courier.ClearField("break_start_time")
     courier.ClearField("free_time")
     state.clocks[body.courier_id].advance(courier.state, occurred_us(body, state.time_us))
     courier.state = courier_pb.COURIER_STATE_OFFLINE

@@ -1,4 +1,4 @@
-"""Commands of couriers: go online, answer an offer, set a destination, go offline."""
+"""Commands of couriers: go online, answer an offer, set a destination, take a break, go offline."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import micros
+from dispatcher.languages.reasons import sentence
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.job_model.parameters import LONGEST_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
@@ -13,10 +14,12 @@ from dispatcher.market.rounds.assigned import check_reason
 from dispatcher.market.rounds.offers import accept, answered, other_offers, with_plan, withdrawal
 from dispatcher.market.rounds.plan_checks import basis_changed, plan_of_offer, why_withdrawn
 from dispatcher.market.shared.job_checks import check_at_most
+from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.money.wages import LONG_SHIFT_US
 from dispatcher.policy.defaults import by_vehicle
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -93,6 +96,16 @@ def end_silent_shift(state: MarketState, request: commands.EndSilentShift, conte
     return request.courier_id
 
 
+@decides(commands.EndLongShift)
+def end_long_shift(state: MarketState, request: commands.EndLongShift, context: Context) -> str:
+    """End a shift that the courier has probably forgotten. Nobody is at fault."""
+    courier = working_courier(state, request.courier_id)
+    why = types_pb.Reason(code=types_pb.REASON_CODE_LONG_SHIFT, values=[{"duration_us": LONG_SHIFT_US}])
+    release_work(state, courier, sentence(why), job_pb.FAULT_NOBODY, context, why)
+    close_shift(state, courier, sentence(why), context.now_us, context)
+    return request.courier_id
+
+
 def take_offline(state: MarketState, courier_id: str, reason: str, fault: job_pb.Fault, drafts: Drafts) -> None:
     """End a shift: now, or with the last job if the courier has picked one up.
 
@@ -101,6 +114,24 @@ def take_offline(state: MarketState, courier_id: str, reason: str, fault: job_pb
     courier = working_courier(state, courier_id)
     release_work(state, courier, "the courier went offline", fault, drafts)
     close_shift(state, courier, reason, drafts.now_us, drafts)
+
+
+@decides(courier_pb.SetBreakRequest)
+def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: Context) -> str:
+    """Begin or end a break. The courier keeps their jobs and reservations, but not an open offer."""
+    courier = _online_courier(state, request.courier_id)
+    if not courier.hourly_wage:
+        raise WrongState("PAID_BY_THE_JOB", "only couriers who are paid by the hour record breaks: go offline instead")
+    if request.on_break:
+        if courier.offer_id:
+            context.add(
+                offer_answered=withdrawal(
+                    state.offers[courier.offer_id], types_pb.Reason(code=types_pb.REASON_CODE_BREAK)
+                )
+            )
+        leave_zone_queues(state, courier.courier_id, "went offline", context)
+    context.add(courier_break_set=events_pb.CourierBreakSet(courier_id=courier.courier_id, on_break=request.on_break))
+    return courier.courier_id
 
 
 @decides(SetDestinationRequest)

@@ -109,7 +109,8 @@ def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Co
         event = context.add(job_failed=_job_failed(state, one, context.now_us))
         event.job_failed.decision_id = context.new_id("lost contact", event)
         paid.legs.extend(event.job_failed.postings.legs)
-    if over and len(over) == len(lost):
+    # Silence does not end paid time.
+    if over and len(over) == len(lost) and (courier.closing or not courier.hourly_wage):
         release_work(state, courier, sentence(SILENT), job_pb.FAULT_NOBODY, context)
         end_shift(state, courier.courier_id, sentence(SILENT), paid, context.now_us, context)
     return courier.courier_id

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import micros
+from dispatcher.core.times import SECOND, micros
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import SILENT, release
 from dispatcher.market.reservations.decide import end_confirmed
@@ -10,7 +10,7 @@ from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
-from dispatcher.money import floors, ledger
+from dispatcher.money import floors, ledger, wages
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -85,12 +85,15 @@ def end_shift(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """Take the courier offline, and top up the pay of the shift to the hourly guarantee.
+    """Take the courier offline, and post the wages, or top up the pay of the shift to the hourly guarantee.
 
     Use the highest guarantee of all policies in force since the shift began.
     ``last_pay``: postings of jobs that end at the same time. ``now_us``: market time in microseconds.
     """
     courier = state.courier(courier_id)
+    if courier.hourly_wage:
+        _end_hourly_shift(state, courier, reason, now_us, drafts)
+        return
     clock = state.clocks[courier_id]
     earned = courier.shift_pay_minor_units + clock.shift_top_up
     if last_pay is not None:
@@ -106,6 +109,22 @@ def end_shift(
     drafts.add(
         courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, top_up=line, postings=postings)
     )
+
+
+def _end_hourly_shift(
+    state: MarketState, courier: courier_pb.Courier, reason: str, now_us: int, drafts: Drafts
+) -> None:
+    """Draft the end of a shift with its row of the timesheet. A break that has not ended is the end of the work."""
+    start_s, end_s = courier.online_time.seconds, courier.break_start_time.seconds or now_us // SECOND
+    shift = wages.shift_of(start_s, max(start_s, end_s), courier.breaks.seconds, courier.hourly_wage)
+    shift.needs_check = now_us - micros(courier.online_time) >= wages.LONG_SHIFT_US
+    postings = wages.postings_of(shift, courier.courier_id, state.policy.currency_code)
+    event = drafts.add(
+        courier_offline=events_pb.CourierOffline(
+            courier_id=courier.courier_id, reason=reason, shift=shift, postings=postings
+        )
+    )
+    event.courier_offline.shift.shift_id = event.sequence
 
 
 def _guaranteed_us(rule: policy_pb.PayFloor, courier: courier_pb.Courier, now_us: int) -> int:

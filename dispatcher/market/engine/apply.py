@@ -130,6 +130,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "contact_regained": couriers.contact_regained,
         "progress_flagged": lambda _state, _event: None,
         "courier_online": couriers.courier_online,
+        "courier_break_set": couriers.courier_break_set,
         "courier_closing": couriers.courier_closing,
         "courier_offline": couriers.courier_offline,
         "courier_destination_set": couriers.courier_destination_set,

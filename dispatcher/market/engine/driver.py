@@ -25,10 +25,12 @@ from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
+from dispatcher.money.wages import LONG_SHIFT_US
 from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 from matching.solve.assignment import Assignment
 
 # Market seconds between checks of all couriers' positions and signs of life.
@@ -150,7 +152,7 @@ class Driver:
             case Chore.SURGE:
                 return surge.is_due(state, now_us) or (checks and bool(state.advice))
             case Chore.SILENCE:
-                return checks and state.policy.couriers.HasField("silence_limit")
+                return checks and (state.policy.couriers.HasField("silence_limit") or bool(state.columns.hourly))
             case Chore.ZONE_QUEUES:
                 return now_us >= self._periodic_us()[1]
 
@@ -177,7 +179,9 @@ class Driver:
                 if self._market.surge_is_due(now_us):
                     yield partial(self._tick_surge, positions, now_us)
             case Chore.SILENCE:
-                yield from self._silence_decisions(positions, now_us)
+                yield from self._long_shift_decisions(now_us)
+                if self._market.state.policy.couriers.HasField("silence_limit"):
+                    yield from self._silence_decisions(positions, now_us)
             case Chore.ZONE_QUEUES:
                 yield partial(self._observe_queues, positions, now_us)
 
@@ -328,7 +332,8 @@ class Driver:
 
     def _lose_contact(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
         courier = self._market.state.couriers[courier_id]
-        if courier.state != WITH_JOB or courier.HasField("silent_since"):
+        rests = courier.HasField("break_start_time") and not courier.closing
+        if courier.state != WITH_JOB or courier.HasField("silent_since") or rests:
             return []
         return self._market.decide(
             Command(events_pb.ContactLost(courier_id=courier_id, last_heard_time=timestamp(heard_us))), now_us
@@ -342,9 +347,20 @@ class Driver:
             yield partial(self._end_shift, courier_id, now_us)
 
     def _end_shift(self, courier_id: str, now_us: int) -> list[events_pb.Event]:
-        if self._market.state.couriers[courier_id].closing:
+        if self._market.state.couriers[courier_id].closing or self._market.state.is_hourly(courier_id):
             return []
         return self._market.decide(Command(commands.EndSilentShift(courier_id=courier_id)), now_us)
+
+    def _long_shift_decisions(self, now_us: int) -> Iterator[Decision]:
+        """End the forgotten shifts of couriers who are paid by the hour. Silence does not end their shifts."""
+        state = self._market.state
+        for number in sorted(state.columns.hourly):
+            courier = state.couriers[state.columns.ids[number]]
+            is_working = courier.state != COURIER_STATE_OFFLINE and not courier.closing
+            if is_working and now_us - micros(courier.online_time) >= LONG_SHIFT_US:
+                yield partial(
+                    self._market.decide, Command(commands.EndLongShift(courier_id=courier.courier_id)), now_us
+                )
 
     def _silent_couriers(
         self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int

@@ -21,7 +21,7 @@ from dispatcher.market.engine import apply, deadline_decisions, renaming, snapsh
 from dispatcher.market.forecasts import advice
 from dispatcher.market.jobs import resumption
 from dispatcher.market.operations import late_reports, policy_and_zones, steps
-from dispatcher.market.payments import accounts, evidence, settlement
+from dispatcher.market.payments import accounts, evidence, settlement, wages
 from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
@@ -195,6 +195,8 @@ class Market:
             if context.events[0].HasField("operator_acted"):  # only a cancellation has money
                 settlement.settle(self.state, context, now_us)
                 accounts.book(self.state, context.events)
+            else:
+                wages.drop_job_pay(self.state, context.events)
             yield context.events
 
     def decide(self, command: Command, now_us: int) -> list[Event]:
@@ -250,6 +252,7 @@ class Market:
                 on_failure(causes, error)
             drafts = Drafts(self.state, now_us)
             rounds.settle_round(self.state, round_, assignment, now_us, drafts, failing.keys())
+        wages.drop_job_pay(self.state, drafts.events)
         return drafts.events
 
     def check_due(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> list[Event]:

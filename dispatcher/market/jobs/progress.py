@@ -144,6 +144,8 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
     ends_shift = draft_consequences(state, seen, at_us, now_us, context)
     if not ends_shift and job.courier_id in state.silent:
         context.add(contact_regained=events_pb.ContactRegained(courier_id=job.courier_id))
+    if not ends_shift and 0 < state.couriers[job.courier_id].break_start_time.seconds <= at_us // SECOND:
+        context.add(courier_break_set=events_pb.CourierBreakSet(courier_id=job.courier_id, on_break=False))
     if implausible:
         flag = transparency_pb.ProgressFlag(
             courier_id=job.courier_id,

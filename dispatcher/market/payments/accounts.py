@@ -16,7 +16,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import accounts
-from dispatcher.money.ledger import COURIER, PLATFORM
+from dispatcher.money.ledger import COURIER, PLATFORM, WAGES
 from dispatcher.money.months import month_of, sign_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -54,8 +54,11 @@ def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_p
     """Return whether postings stay open until an operator settles them.
 
     The client of a cash job cannot be charged at once, so nobody is paid at once for it, except by an adjustment. Other
-    jobs keep the terms of the policy that priced them until they end. All other money follows the present policy.
+    jobs keep the terms of the policy that priced them until they end. All other money follows the present policy,
+    except gross wages: payroll pays them after its deductions.
     """
+    if postings.legs[0].line == WAGES:
+        return False
     if job is not None and job.pays_cash and any(leg.line != ADJUSTMENT for leg in postings.legs):
         return True
     policy = state.policy if job is None or job.state in lifecycle.TERMINAL else state.policy_of(job)

@@ -18,6 +18,7 @@ from dispatcher.market.job_model.stops import FIRST, LAST, PICKUP_ID, route_of, 
 from dispatcher.market.payments.evidence import Finding, JobTrail, time_away_us
 from dispatcher.market.payments.holds import Hold, draft_hold
 from dispatcher.market.payments.odometer import TRAIL_GAP_US, Odometer
+from dispatcher.market.payments.wages import drop_job_pay
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
@@ -45,6 +46,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 
     A market without phones, such as a replay, knows what its couriers do, and holds nothing.
     """
+    drop_job_pay(state, drafts.events)
     if state.interrupted or state.reported_late:
         _deduct_advances(state, drafts)
     if state.phones is None:
@@ -184,6 +186,8 @@ def _settle_job(state: MarketState, body: Settling, odometer: Odometer, now_us: 
     bill.hold.pay += expenses
     bill.hold.charges += expenses
     bill.hold.facts += finding.facts
+    if state.is_hourly(job.courier_id):  # of all that the courier reports, only expenses bring them money
+        bill.hold = Hold(job.courier_id, job, expenses, expenses, [*finding.facts])
     if max(_total(bill.hold.pay), _total(bill.hold.charges)) <= TOLERANCE * finding.share * _total(bill.pay):
         bill = _Bill.of(job, body)
     if not by_operator:

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 import numpy as np
 
 from dispatcher.core.errors import NotFound
+from dispatcher.core.messages import copied
 from dispatcher.core.times import micros
 from dispatcher.market.engine.market import Market
 from dispatcher.market.people import devices as access
@@ -28,6 +29,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
@@ -272,11 +274,24 @@ def postponed_erasures(market: Market) -> Collection[str]:
     return market.state.postponed_erasures.keys()
 
 
+def couriers_on_break(market: Market) -> list[str]:
+    """Return the ids of the couriers who are on a break."""
+    hourly = (market.state.columns.ids[number] for number in sorted(market.state.columns.hourly))
+    return [courier_id for courier_id in hourly if market.state.couriers[courier_id].HasField("break_start_time")]
+
+
+def policy_for(market: Market, person_id: str) -> policy_pb.Policy:
+    """Return a copy of the policy in force, with the wage of a person's next shift."""
+    own = copied(market.state.policy)
+    own.employment.hourly_wage = market.state.next_hourly_wage(person_id)
+    return own
+
+
 def accepts_positions(market: Market, courier_id: str) -> bool:
-    """Return whether a courier is online, or has lately lost a job to silence, for which positions are evidence."""
+    """Return whether a courier works, or has lately lost a job to silence, for which positions are evidence."""
     state, found = market.state, market.state.couriers.get(courier_id)
     if found is None or found.state != courier_pb.COURIER_STATE_OFFLINE:
-        return found is not None
+        return found is not None and not found.HasField("break_start_time")
     # A courier who has been online since then has chosen to go offline.
     since_us = max(micros(found.online_time), state.time_us - LATE_REPORT_US)
     kept = (*state.interrupted.values(), *state.reported_late.values())
@@ -286,6 +301,8 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
 def works_since(market: Market, courier_id: str, time_us: int) -> bool:
     """Return whether a courier is online, and has been since a market time."""
     found = market.state.couriers.get(courier_id)
+    if found and (found.HasField("break_start_time") or time_us < micros(found.break_end_time)):
+        return False
     return (
         found is not None and found.state != courier_pb.COURIER_STATE_OFFLINE and micros(found.online_time) <= time_us
     )

@@ -318,6 +318,7 @@ def _eligible_couriers(state: MarketState, nudged_before_us: int) -> list[str]:
         for courier_id, courier in state.couriers.items()
         if courier.state == courier_pb.COURIER_STATE_FREE
         and not courier.closing
+        and not courier.hourly_wage
         and courier_id not in state.nudges
         and state.last_nudges.get(courier_id, nudged_before_us) <= nudged_before_us
     ]

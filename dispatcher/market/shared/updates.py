@@ -246,7 +246,7 @@ def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Posting
 def open_period(state: MarketState, courier_id: str) -> None:
     """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
     clock = state.clocks[courier_id]
-    if not clock.period_start_us and state.policy.floor.HasField("engaged"):
+    if not clock.period_start_us and state.policy.floor.HasField("engaged") and not state.is_hourly(courier_id):
         _, end_us = pay_period(state.policy.floor.engaged, state.time_us, state.time_zone)
         clock.begin_period(state.time_us, state.policy.version, end_us if state.policy.time_zone else 0)
         push_period(state, courier_id)

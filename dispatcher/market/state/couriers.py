@@ -83,6 +83,8 @@ class CourierColumns:
         self._grow(256)
         self.ids: list[str] = [""]
         self.skills: dict[int, frozenset[str]] = {}
+        # The numbers of the couriers whose present or last shift is paid by the hour.
+        self.hourly: set[int] = set()
         # Rows of dispatcher.market.travel.plans, cached until the plan changes.
         self.plans: dict[int, Floats] = {}
 
@@ -120,6 +122,9 @@ class CourierColumns:
         self.shift_pay[number] = courier.shift_pay_minor_units
         self.set_home(number, courier)
         self.set_free(number, courier)
+        self.hourly.discard(number)
+        if courier.hourly_wage:
+            self.hourly.add(number)
         self.skills.pop(number, None)
         if profile.skills:
             self.skills[number] = frozenset(profile.skills)
@@ -127,7 +132,8 @@ class CourierColumns:
 
     def refresh(self, number: int, courier: courier_pb.Courier) -> None:
         """Update the columns that follow from the courier's state, jobs and offer."""
-        jobs, has_offer, stays = len(courier.job_ids), bool(courier.offer_id), not courier.closing
+        jobs, has_offer = len(courier.job_ids), bool(courier.offer_id)
+        stays = not courier.closing and not courier.HasField("break_start_time")
         self.available[number] = stays and courier.state == courier_pb.COURIER_STATE_FREE
         self.jobs[number] = jobs
         self.en_route[number] = stays and jobs > 0 and not has_offer
@@ -209,7 +215,7 @@ class CourierColumns:
     # --- availability
 
     def online_numbers(self) -> Ints:
-        """Return the numbers, ascending, of couriers online who are not ending their shift.
+        """Return the numbers, ascending, of couriers online who are neither ending their shift nor on a break.
 
         Couriers with jobs in progress are left out while they have another offer.
         """

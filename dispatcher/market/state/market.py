@@ -261,6 +261,10 @@ class MarketState:
         profile = self.profiles.get(courier_id)
         return (profile if profile and profile.HasField("hourly_wage") else self.policy.employment).hourly_wage
 
+    def is_hourly(self, courier_id: str) -> bool:
+        """Return whether the courier's present or last shift is paid by the hour."""
+        return self.courier_index.get(courier_id) in self.columns.hourly
+
     def client_tariff(self, client_id: str) -> transparency_pb.ClientTariff:
         """Return the present tariff of a client. It has no fares if those of the policy apply."""
         versions = self.client_tariffs.get(client_id)

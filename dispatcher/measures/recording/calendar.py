@@ -46,7 +46,8 @@ def end_hours(records: Records, now_us: int) -> None:
         count_all_time(records, work.hour_end_us)
         work.end_hour(records.couriers.values())
         if records.online and now_us >= work.hour_end_us:
-            work.end_quiet_hours(Counter(records.couriers[courier_id].phase for courier_id in records.online), now_us)
+            online = (records.couriers[courier_id] for courier_id in records.online)
+            work.end_quiet_hours(Counter(courier.phase for courier in online if not courier.on_break), now_us)
             count_all_time(records, work.hour_start_us)
     if now_us >= work.hour_end_us:
         work.begin_hour(now_us)

@@ -31,8 +31,15 @@ def courier_online(body: events_pb.CourierOnline, records: Records) -> None:
     courier.counted_us = courier.idle_since_us = courier.shift_start_us = now_us
     courier.last_seen_us = courier.moved_us = now_us
     courier.open_offers, courier.in_queue = 0, False
+    courier.is_hourly, courier.on_break = body.hourly_wage > 0, False
     records.online[courier_id] = now_us
     records.distances.begin_shift(number, body.latitude_e7, body.longitude_e7)
+
+
+def courier_break_set(body: events_pb.CourierBreakSet, records: Records) -> None:
+    courier = up_to_now(records, body.courier_id)
+    courier.on_break = body.on_break
+    courier.moved_us = courier.idle_since_us = records.now_us
 
 
 def courier_offline(body: events_pb.CourierOffline, records: Records) -> None:
@@ -54,7 +61,7 @@ def period_settled(body: events_pb.PeriodSettled, records: Records) -> None:
 
 
 def _top_up(payment: Payment) -> int:
-    return sum(amount for line, amount in payment.lines if line == "top_up")
+    return sum(amount for line, amount in payment.lines if line in ("top_up", "wages"))
 
 
 def queue_joined(body: events_pb.QueueJoined, records: Records) -> None:
@@ -144,6 +151,7 @@ RECORDING: dict[str, Callable[[Any, Records], None]] = {
     "job_picked_up": jobs.job_picked_up,
     "job_completed": jobs.job_completed,
     "courier_online": courier_online,
+    "courier_break_set": courier_break_set,
     "courier_offline": courier_offline,
     "queue_joined": queue_joined,
     "queue_left": queue_left,

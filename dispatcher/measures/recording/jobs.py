@@ -155,7 +155,8 @@ def job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
     courier = move_to_phase(records, body.courier_id, body.job_id, ON_JOB, job.picked_up_us)
     records.work.metres[EN_ROUTE] += job.pickup_metres
     courier.metres += job.pickup_metres
-    courier.time.unpaid_waiting_us += _unpaid_waiting_us(job, body.pay_waiting.minor_units)
+    if not courier.is_hourly:
+        courier.time.unpaid_waiting_us += _unpaid_waiting_us(job, body.pay_waiting.minor_units)
 
 
 def _unpaid_waiting_us(job: LiveJob, pay: int) -> int:

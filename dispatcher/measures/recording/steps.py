@@ -29,13 +29,19 @@ def count_time(courier: CourierRecord, jobs: Jobs, now_us: int) -> None:
 
 def _add_time(courier: CourierRecord, jobs: Jobs, spent_us: int) -> None:
     """Add time to the courier's present phase. ``spent_us`` may be negative."""
+    if courier.on_break:
+        return
     phase, time = courier.phase, courier.time
     time.phases_us[phase] += spent_us
     if phase == WAITING:
-        if courier.open_offers or courier.in_queue:
+        if courier.is_hourly:
+            time.waged_waiting_us += spent_us
+        elif courier.open_offers or courier.in_queue:
             time.commanded_us += spent_us
     elif phase == EN_ROUTE:
         jobs[courier.lead].to_pickup_us += spent_us
+        if courier.is_hourly:
+            time.waged_driving_us += spent_us
     elif phase == AT_PICKUP:
         jobs[courier.lead].at_pickup_us += spent_us
 
@@ -106,7 +112,7 @@ def take_from_courier(records: Records, job_id: str, job: LiveJob, at_us: int) -
     courier = move_to_phase(records, job.courier_id, job_id, WAITING, at_us)
     if courier.phase == WAITING:
         records.distances.change(courier.number, FREE)
-    if not job.picked_up_us and job.pay <= 0:
+    if not job.picked_up_us and job.pay <= 0 and not courier.is_hourly:
         courier.time.unpaid_driving_us += job.to_pickup_us
         courier.time.unpaid_waiting_us += job.at_pickup_us
 

@@ -82,7 +82,8 @@ class TimeSpent:
 
     ``commanded_us``: time spent waiting for jobs while the courier has an open offer or is in a zone's queue.
     ``unpaid_waiting_us``: waiting at pickups that is not paid. ``unpaid_driving_us``: driving to pickups of jobs that
-    ended without pay.
+    ended without pay. ``waged_waiting_us``, ``waged_driving_us``: waiting for jobs, and driving to pickups, of couriers
+    who are paid by the hour. Their breaks are not online time.
     """
 
     phases_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
@@ -90,6 +91,8 @@ class TimeSpent:
     commanded_us: int = 0
     unpaid_waiting_us: int = 0
     unpaid_driving_us: int = 0
+    waged_waiting_us: int = 0
+    waged_driving_us: int = 0
 
     @classmethod
     def sum_of(cls, times: Sequence[TimeSpent]) -> TimeSpent:
@@ -100,6 +103,8 @@ class TimeSpent:
             sum(time.commanded_us for time in times),
             sum(time.unpaid_waiting_us for time in times),
             sum(time.unpaid_driving_us for time in times),
+            sum(time.waged_waiting_us for time in times),
+            sum(time.waged_driving_us for time in times),
         )
 
     @property
@@ -109,15 +114,21 @@ class TimeSpent:
     def unpaid_s(self) -> dict[str, float]:
         """Return the seconds online that no pay line covers, by cause."""
         return {
-            "waiting_for_work": self.phases_us[WAITING] / SECOND,
+            "waiting_for_work": (self.phases_us[WAITING] - self.waged_waiting_us) / SECOND,
             "waiting_at_pickup": self.unpaid_waiting_us / SECOND,
             "cancelled": self.unpaid_driving_us / SECOND,
         }
 
     def commanded_s(self) -> dict[str, float]:
         """Return the seconds at the platform's command, by whether a pay line covers them: "true" or "false"."""
-        unpaid_us = self.commanded_us + self.phases_us[EN_ROUTE] + self.unpaid_waiting_us
-        paid_us = self.phases_us[AT_PICKUP] - self.unpaid_waiting_us + self.phases_us[ON_JOB]
+        unpaid_us = self.commanded_us + self.phases_us[EN_ROUTE] - self.waged_driving_us + self.unpaid_waiting_us
+        paid_us = (
+            self.phases_us[AT_PICKUP]
+            - self.unpaid_waiting_us
+            + self.phases_us[ON_JOB]
+            + self.waged_waiting_us
+            + self.waged_driving_us
+        )
         return {"true": paid_us / SECOND, "false": unpaid_us / SECOND}
 
 
@@ -153,6 +164,8 @@ class CourierRecord:
     idle_since_us: int = 0
     open_offers: int = 0
     in_queue: bool = False
+    is_hourly: bool = False
+    on_break: bool = False
 
     time: TimeSpent = field(default_factory=TimeSpent)
     metres: float = 0.0

@@ -52,13 +52,15 @@ _TITLES = {
 @month_app.command()
 @with_server
 def show(server: RunningServer, month: Month = "", person: Person = "", as_json: options.Json = False) -> None:
-    """Show the fares, the pay and the cash of each person."""
+    """Show the fares, the pay, the wages and the cash of each person."""
     with server.client() as client:
         found, zone = client.month(month, person), client.time_zone()
     if as_json:
         print(json.dumps(finding.as_data(found)))
         return
-    if not found.periods:
+    if found.wages:
+        _print_wages(found)
+    elif not found.periods:
         typer.echo(f"There are no amounts in {found.month}.")
     for total in found.totals:
         _print_periods(found, total.account, [one for one in found.periods if one.account == total.account], zone)
@@ -167,6 +169,15 @@ def reverse(
     with server.client() as client:
         client.call(ReverseEntryRequest(person_id=person, sequence=entry, reason=reason))
     typer.echo(f"Reversed entry {entry}.")
+
+
+def _print_wages(month: pb.GetMonthResponse) -> None:
+    numbers = (Column(header, justify="right") for header in ("hours", "gross wages", "shifts to check"))
+    table = Table("id", "name", *numbers, title=f"{month.month}: wages, for payroll", title_justify="left", box=None)
+    for one in month.wages:
+        hours, gross = f"{one.worked.seconds / 3600:.2f}", money.text(one.gross_minor_units, month.currency_code)
+        table.add_row(one.person_id, one.display_name, hours, gross, str(one.shifts_to_check or ""))
+    print_table(table)
 
 
 def _print_periods(

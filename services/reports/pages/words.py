@@ -67,6 +67,7 @@ PAY_LINES = complete(
         "cancellation": N_("cancellations"),
         "adjustment": N_("adjustments"),
         "minimum": N_("raise to a job's minimum"),
+        "wages": N_("wages"),
         "top_up": N_("top-up to a pay floor"),
         "piece": N_("pay for reviews"),
         "stops": N_("further stops"),

@@ -21,7 +21,7 @@ class AppliedEvent:
     """``jobs``: the jobs that the event is about. ``courier``: the courier whose plan it changed.
 
     ``phases``: (courier id, phase from now on) of each courier whose phase it may have changed. The phase is 0 for
-    offline, otherwise the number in ``PHASE_OF`` plus 1. ``time_zone``: the market's.
+    offline or on a break, otherwise the number in ``PHASE_OF`` plus 1. ``time_zone``: the market's.
     """
 
     event: events_pb.Event
@@ -59,5 +59,7 @@ def phases_of(market: Market, courier_ids: Sequence[str]) -> tuple[tuple[str, in
     for courier_id in courier_ids:
         courier = queries.couriers(market).get(courier_id)
         if courier is not None:
-            phases.append((courier_id, PHASE_OF.get(courier.state, -1) + 1))
+            phases.append(
+                (courier_id, 0 if courier.HasField("break_start_time") else PHASE_OF.get(courier.state, -1) + 1)
+            )
     return tuple(phases)

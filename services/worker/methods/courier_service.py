@@ -139,7 +139,7 @@ class CourierService:
         served.positions.record_contact(courier_id)
         queries.courier(served.market, courier_id)  # raises NotFound
         if not queries.accepts_positions(served.market, courier_id):
-            raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier_id)
+            raise WrongState("COURIER_OFFLINE", "the courier is offline or on a break", courier_id=courier_id)
         refusals: list[Refused] = []
         ignored: list[pb.RefusedPositions] = []
         number = queries.courier_number(served.market, courier_id)

@@ -1,4 +1,4 @@
-"""The end of the month: read periods and their lines from the tables, write them as CSV, and settle them."""
+"""The end of the month: read periods, lines and timesheets from the tables, write them as CSV, settle and correct."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ import asyncpg
 from dispatcher.core import commands, money
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import value_name
+from dispatcher.core.times import micros
+from dispatcher.log import timesheets
 from dispatcher.log.account_entries import Detail, amounts_in, reversible_entry, sums
 from dispatcher.market import queries
 from dispatcher.money.months import AMOUNTS, Month, month_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 from gig.v1.operations_service_pb2 import ReverseEntryRequest, ReverseEntryResponse
 from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
@@ -37,12 +40,14 @@ async def get_month(served: ServedMarket, request: pb.GetMonthRequest) -> pb.Get
     month, now_us = _month(served, request.month), served.clock.now()
     rows, token = await _page(served, month, request, Detail.PERIODS, request.page_size)
     totals = [] if request.page_token else (await _page(served, month, request, Detail.ACCOUNTS))[0]
+    sheets = {} if request.page_token else await _timesheets(served, month, request.person_id)
     return pb.GetMonthResponse(
         month=month.name,
         currency_code=queries.policy(served.market).currency_code,
         running=now_us < month.end_us,
         periods=[_period(served, row) for row in rows],
         totals=[pb.MonthTotal(account=row["account"], amounts=amounts_in(row), jobs=row["jobs"]) for row in totals],
+        wages=[_wages(served, *sheet) for sheet in sheets.items()],
         next_page_token=token,
     )
 
@@ -54,6 +59,28 @@ async def list_lines(served: ServedMarket, request: pb.ListMonthLinesRequest) ->
         currency_code=queries.policy(served.market).currency_code,
         lines=[_line(served, row) for row in rows],
         next_page_token=token,
+    )
+
+
+async def get_timesheet(served: ServedMarket, request: pb.GetTimesheetRequest) -> pb.GetTimesheetResponse:
+    """Return a courier's shifts of a month."""
+    month, currency = _month(served, request.month), queries.policy(served.market).currency_code
+    rows = (await _timesheets(served, month, request.courier_id)).get(request.courier_id, [])
+    gross = types_pb.Money(minor_units=sum(row.shift.gross_minor_units for row in rows), currency_code=currency)
+    return pb.GetTimesheetResponse(month=month.name, rows=rows, gross=gross)
+
+
+async def _timesheets(served: ServedMarket, month: Month, person_id: str) -> dict[str, list[pb.TimesheetRow]]:
+    return await timesheets.of_month(await served.current_tables(), served.market_id, month, person_id)
+
+
+def _wages(served: ServedMarket, person_id: str, rows: Sequence[pb.TimesheetRow]) -> pb.Wages:
+    return pb.Wages(
+        person_id=person_id,
+        display_name=queries.profile(served.market, person_id).display_name,
+        worked={"seconds": sum(row.shift.worked.seconds for row in rows)},
+        gross_minor_units=sum(row.shift.gross_minor_units for row in rows),
+        shifts_to_check=sum(row.shift.needs_check for row in rows),
     )
 
 
@@ -108,34 +135,47 @@ def _line(served: ServedMarket, row: asyncpg.Record) -> pb.MonthLine:
 # --- CSV
 
 ROWS_OF_CSV = 1_000
+_WAGES = ("hours", "gross_wages", "shifts_to_check")
 # Spreadsheets run a cell as a formula if it begins with one of these (OWASP, "CSV injection").
 _FORMULA = ("=", "+", "-", "@")
 
 
 async def export(served: ServedMarket, call: Call[pb.ExportMonthRequest]) -> pb.ExportMonthResponse:
-    """Return a part of a month's CSV file."""
+    """Return a part of a month's CSV file. The last part ends with the wages."""
     request, month = call.request, _month(served, call.request.month)
     rows, token = await _page(served, month, request, Detail.LINES if request.by_job else Detail.PERIODS, ROWS_OF_CSV)
-    call.report(*(row["person_id"] for row in rows))
+    sheets = {} if token else await _timesheets(served, month, request.person_id)
+    call.report(*(row["person_id"] for row in rows), *sheets)
+    wages = [
+        (part[0].shift, _wages(served, person_id, part))
+        for person_id, sheet in sheets.items()
+        for part in ([[row] for row in sheet] if request.by_job else [sheet])
+    ]
     records = [_line(served, row) if request.by_job else _period(served, row) for row in rows]
     currency, zone = queries.policy(served.market).currency_code, queries.time_zone(served.market)
-    text = await asyncio.to_thread(_csv, request, records, month.name, currency, zone)
+    text = await asyncio.to_thread(_csv, request, records, wages, month.name, currency, zone)
     return pb.ExportMonthResponse(csv=text, next_page_token=token)
 
 
 def _csv(
-    request: pb.ExportMonthRequest, records: Sequence[pb.Period | pb.MonthLine], month: str, currency: str, zone: tzinfo
+    request: pb.ExportMonthRequest,
+    records: Sequence[pb.Period | pb.MonthLine],
+    wages: Sequence[tuple[pb.Shift, pb.Wages]],
+    month: str,
+    currency: str,
+    zone: tzinfo,
 ) -> str:
+    """Return rows of the file. ``wages``: the first shift and the sums of each row of wages."""
     file, digits, point = io.StringIO(), money.digits_of(currency), "," if request.decimal_comma else "."
     writer = csv.writer(file, delimiter=";" if request.decimal_comma else ",")
+    details = (
+        ("date", "job_number", "reference", "job_id", "entry") if request.by_job else ("since", "jobs", "settled_on")
+    )
     if not request.page_token:
         file.write("\N{BYTE ORDER MARK}")  # without it, Excel does not read UTF-8
-        details = (
-            ("date", "job_number", "reference", "job_id", "entry")
-            if request.by_job
-            else ("since", "jobs", "settled_on")
+        writer.writerow(
+            ("month", "account", "person_id", "name", *details, "settlement", "currency", *AMOUNTS, *_WAGES)
         )
-        writer.writerow(("month", "account", "person_id", "name", *details, "settlement", "currency", *AMOUNTS))
     for one in records:
         if isinstance(one, pb.MonthLine):
             about = [
@@ -150,7 +190,14 @@ def _csv(
             about = [one.start_time.ToDatetime(zone).date(), one.jobs, settled_on]
         person = value_name(types_pb.Account, one.account), _text(one.person_id), _text(one.display_name)
         amounts = (f"{Decimal(getattr(one.amounts, name)).scaleb(-digits):f}".replace(".", point) for name in AMOUNTS)
-        writer.writerow((month, *person, *about, one.settle_sequence or "", currency, *amounts))
+        writer.writerow((month, *person, *about, one.settle_sequence or "", currency, *amounts, *[""] * len(_WAGES)))
+    for first, summed in wages:
+        person = "wages", _text(summed.person_id), _text(summed.display_name)
+        about = [first.start_time.ToDatetime(zone).date(), *[""] * len(details), currency, *[""] * len(AMOUNTS)]
+        numbers = f"{summed.worked.seconds / 3600:.4f}", f"{Decimal(summed.gross_minor_units).scaleb(-digits):f}"
+        writer.writerow(
+            (month, *person, *about, *(text.replace(".", point) for text in numbers), summed.shifts_to_check)
+        )
     return file.getvalue()
 
 
@@ -202,9 +249,27 @@ async def reverse(served: ServedMarket, call: Call[ReverseEntryRequest]) -> Reve
         )
 
 
+async def correct_shift(served: ServedMarket, call: Call[pb.CorrectShiftRequest]) -> pb.CorrectShiftResponse:
+    """Correct or add a shift, against the timesheet in the tables."""
+    request, identity = call.request, identity_of(call)
+    call.report(request.courier_id)
+    # Fix the limit first: the tables can lack a shift that ends during this call.
+    courier = queries.couriers(served.market).get(request.courier_id)
+    until_us = micros(courier.online_time) if courier and courier.state != COURIER_STATE_OFFLINE else served.clock.now()
+    async with _settling(served) as tables:
+        shifts = await timesheets.to_correct(tables, served.market_id, request)
+        correction = commands.CorrectShift(
+            operator_id=request.operator_id, asked=request, shifts=shifts, until_us=until_us
+        )
+        return await served.submit(
+            Command(correction, identity=identity),
+            lambda market: pb.CorrectShiftResponse(decision_id=market.subject(identity)),
+        )
+
+
 @asynccontextmanager
 async def _settling(served: ServedMarket) -> AsyncIterator[asyncpg.Pool]:
-    """Yield tables that have all settlements so far, and let no other call add one."""
+    """Yield tables that have all settlements and corrections so far, and let no other call add one."""
     async with served.settlements:
         await served.read(lambda _market: None)  # a cancelled call may have left a settlement that is not durable yet
         yield await served.current_tables()

@@ -94,6 +94,9 @@ class OperationsService:
     async def settle_month(self, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
         return await months.settle(self._served, call)
 
+    async def correct_shift(self, call: Call[months_pb.CorrectShiftRequest]) -> Message:
+        return await months.correct_shift(self._served, call)
+
     async def reverse_entry(self, call: Call[operations_pb.ReverseEntryRequest]) -> Message:
         return await months.reverse(self._served, call)
 

@@ -61,7 +61,9 @@ class OversightService:
         )
         present = response.policy
         response.currency_digits = digits_of(present.currency_code)
-        response.short_notice.extend(short_notice(present, language))
+        response.short_notice.extend(
+            short_notice(queries.policy_for(self._served.market, call.caller.person_id), language)
+        )
         if response.HasField("announced"):
             if call.caller.role == REPRESENTATIVE:
                 response.announced.ClearField("operator_id")

@@ -98,6 +98,9 @@ class PayService:
     async def list_month_lines(self, call: Call[months_pb.ListMonthLinesRequest]) -> months_pb.ListMonthLinesResponse:
         return await months.list_lines(self._served, call.request)
 
+    async def get_timesheet(self, call: Call[months_pb.GetTimesheetRequest]) -> months_pb.GetTimesheetResponse:
+        return await months.get_timesheet(self._served, call.request)
+
     async def export_month(self, call: Call[months_pb.ExportMonthRequest]) -> months_pb.ExportMonthResponse:
         return await months.export(self._served, call)
 

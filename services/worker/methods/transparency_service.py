@@ -13,7 +13,7 @@ from dispatcher.core.events import jobs_of
 from dispatcher.core.money import digits_of
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
-from dispatcher.explain.guarantees import comparison, guarantees
+from dispatcher.explain.guarantees import comparison, guarantees, wage_sentences
 from dispatcher.explain.privacy import for_person
 from dispatcher.languages import ENGLISH, Language
 from dispatcher.log import lookups
@@ -167,14 +167,15 @@ class TransparencyService:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)
         if courier_id not in served.measures.records.couriers:
             queries.courier(served.market, courier_id)
-        reading, policy = self._readings.latest(), queries.policy(served.market)
+        reading, policy = self._readings.latest(), queries.policy_for(served.market, courier_id)
         parameters = reading.records.policy
         response = pb.GetMyMeasuresResponse(
             time=timestamp(reading.records.now_us),
             currency_code=parameters.currency,
             currency_digits=digits_of(parameters.currency),
             floor_minor_units_per_hour=parameters.floor_per_hour,
-            guarantees=guarantees(policy, language),
+            guarantees=wage_sentences(policy.employment.hourly_wage, policy.currency_code, language)
+            or guarantees(policy, language),
             comparison=comparison(policy, parameters.floor_per_hour, language),
         )
         response.measures.extend(

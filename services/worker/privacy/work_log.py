@@ -35,9 +35,10 @@ BODY_FIELDS: Fields = {
         )
     ),
     "courier_online": _fields(
-        "courier_id", "latitude_e7", "longitude_e7", profile=_fields("vehicle_type", "speed_mps")
+        "courier_id", "latitude_e7", "longitude_e7", "hourly_wage", profile=_fields("vehicle_type", "speed_mps")
     ),
-    "courier_offline": _fields("courier_id", occurred=OCCURRED) | PAYMENT,
+    "courier_break_set": _fields("courier_id", "on_break"),
+    "courier_offline": _fields("courier_id", "shift", occurred=OCCURRED) | PAYMENT,
     "queue_joined": _fields("courier_id"),
     "queue_left": _fields("courier_id"),
     "offer_made": _fields(

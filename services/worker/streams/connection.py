@@ -175,7 +175,7 @@ class Connection:
         """Pass a location batch to the intake, which reports the positions that it refuses later."""
         served, number = self._served, message.number
         if not queries.accepts_positions(served.market, self._courier_id):
-            text = "the courier is offline: go online before you send locations"
+            text = "the courier is offline: go online before you send locations, and send none during a break"
             status = errors.status(grpc.StatusCode.FAILED_PRECONDITION, text, [])
             self._send_refusal(pb.Refusal(number=number, status=status))
             return

@@ -84,6 +84,7 @@ class Board:
     def _of(self, market: Market, done: list[job_pb.Job]) -> pb.WatchBoardResponse:
         self._live.refresh()
         rows, online = self._live.known_rows(), queries.online_couriers(market)
+        online = np.union1d(online, queries.courier_numbers(market, queries.couriers_on_break(market)))
         board = pb.WatchBoardResponse(couriers_online=online.size, tours=queries.planned_tours(market, self._size))
         for kind, numbers in groups_of(rows, self._served.clock.now()):
             job_ids = [self._live.ids[number] for number in numbers[: self._size].tolist()]
@@ -112,6 +113,7 @@ class Board:
             job_ids=whole.job_ids,
             plan=whole.plan,
             closing=whole.closing,
+            break_start_time=whole.break_start_time if whole.HasField("break_start_time") else None,
         )
         # With its age, a position would change every board.
         position = seen and courier_pb.LivePosition(position=seen.position, time=seen.time, stale=seen.stale)

@@ -125,6 +125,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "CourierService/GiveBackReservation": courier_pb.GiveBackReservationRequest(
             request_id="cross", courier_id=person, job_id=job_id
         ),
+        "CourierService/SetBreak": courier_pb.SetBreakRequest(request_id="cross", courier_id=person),
         "CourierService/SetDestination": courier_pb.SetDestinationRequest(
             request_id="cross", courier_id=person, destination=types_pb2.Position(latitude=1.0, longitude=1.0)
         ),
@@ -135,6 +136,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "PayService/GetAccount": pay_pb.GetAccountRequest(person_id=person),
         "PayService/GetMonth": months_pb.GetMonthRequest(person_id=person),
         "PayService/ListMonthLines": months_pb.ListMonthLinesRequest(person_id=person),
+        "PayService/GetTimesheet": months_pb.GetTimesheetRequest(courier_id=person),
         "PayService/ExportMonth": months_pb.ExportMonthRequest(person_id=person),
         "OperationsService/GetClientTariff": operations_pb.GetClientTariffRequest(client_id=person),
         "OperationsService/ListOpenAccounts": operations_pb.ListOpenAccountsRequest(),
@@ -157,6 +159,11 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
             f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", **more)
             for name, kind, more in (
                 ("SettleAccount", operations_pb.SettleAccountRequest, {"person_id": "x"}),
+                (
+                    "CorrectShift",
+                    months_pb.CorrectShiftRequest,
+                    {"courier_id": "x", "start_time": {"seconds": 2**30}, "end_time": {"seconds": 2**30}},
+                ),
                 ("ReverseEntry", operations_pb.ReverseEntryRequest, {"person_id": "x", "sequence": 1}),
                 ("SettleMonth", months_pb.SettleMonthRequest, {"month": "2027-01", "periods": [PERIOD]}),
                 ("SetClientTariff", operations_pb.SetClientTariffRequest, {"client_id": "x"}),

@@ -26,6 +26,8 @@ from gig.v1 import page_service_pb2 as page_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.people_service_pb2_grpc import PeopleServiceStub
 from services.calls.access import PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
@@ -126,7 +128,7 @@ AUDITED = sorted((path, role) for path, rule in RULES.items() for role in ROLES 
 
 
 @pytest.fixture(scope="module")
-async def dealings(jobs, couriers, oversight, pay, operations) -> AsyncIterator[dict[str, str]]:
+async def dealings(channel, jobs, couriers, oversight, pay, operations) -> AsyncIterator[dict[str, str]]:
     """Prepare a courier with a job, another job with a photo, a waiting job and a review."""
     at_, far, elsewhere = (35.0, 150.0), (37.0, 150.0), (39.0, 150.0)
     bo = CourierClient(couriers, "audited-bo")
@@ -143,6 +145,8 @@ async def dealings(jobs, couriers, oversight, pay, operations) -> AsyncIterator[
     await couriers.AddProof(photo)
     toll = {"request_id": "t", "courier_id": "audited-di", "job_id": seen, "kind": 1, "minor_units": 100}
     await pay.AddExpense(pay_pb.AddExpenseRequest(**toll))
+    wage = SetProfileRequest(request_id="wage", person_id="audited-wyn", hourly_wage=1500)
+    await PeopleServiceStub(channel).SetProfile(wage, metadata=caller("operator", "olu"))
     gus = CourierClient(couriers, "audited-gus")
     await gus.online((45.0, 150.0))
     cash = (await jobs.PlaceJob(place_request("audited-cy", (45.0, 150.0), 3, collect_minor_units=900))).job.job_id
@@ -212,6 +216,8 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
     """Return the fields of an operator's request. The requests are sent in the order of their names."""
     return {
         "AdmitCourier": {"courier_id": "audited-fy"},
+        "CorrectShift": {"courier_id": "audited-wyn"}
+        | dict.fromkeys(("start_time", "end_time"), "2020-01-01T08:00:00Z"),
         "Intervene": {"kind": "INTERVENTION_KIND_CANCEL_JOB", "job_ids": [dealings["job"]], "preview": True},
         "ReverseEntry": {"person_id": "audited-gus", "sequence": dealings["entry"]},
         "SetClientLimits": {"client_id": "audited-ann", "limits": {"open_jobs": 500}},
@@ -276,6 +282,7 @@ async def request_for(
         # A preview describes what would happen to people whom it does not name.
         about = {"audited-ann", "audited-bo"} if path == "OperationsService/Intervene" else set()
         about |= {"audited-gus"} if path.endswith(("/SettleMonth", "/ReverseEntry")) else set()
+        about |= {"audited-wyn"} if path.endswith("/CorrectShift") else set()
         return ParseDict(caused | intervention_on(path, dealings), request), about
     if path.startswith("AccessService/"):
         guest: dict[str, Any] = {"person_id": "audited-guest"}

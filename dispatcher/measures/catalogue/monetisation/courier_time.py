@@ -87,7 +87,9 @@ def unpaid_quantiles(population: Population) -> tuple[float, ...]:
         return ()
     worked = population.online_us > 0
     times = [courier.time for courier in population.couriers]
-    unpaid_us = [time.phases_us[0] + time.unpaid_waiting_us + time.unpaid_driving_us for time in times]
+    unpaid_us = [
+        time.phases_us[0] - time.waged_waiting_us + time.unpaid_waiting_us + time.unpaid_driving_us for time in times
+    ]
     shares = np.array(unpaid_us, np.int64)[worked] / population.online_us[worked]
     return tuple(np.quantile(shares, QUANTILES).tolist())
 

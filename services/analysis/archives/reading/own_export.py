@@ -168,6 +168,7 @@ CATEGORIES = {
     types_pb.PRICE_LINE_KIND_WAITING: Category.WAITING,
     types_pb.PRICE_LINE_KIND_TIP: Category.TIPS,
     types_pb.PRICE_LINE_KIND_EXPENSE: Category.TOLLS,
+    types_pb.PRICE_LINE_KIND_WAGES: Category.OTHER,
     types_pb.PRICE_LINE_KIND_TOP_UP: Category.OTHER,
     types_pb.PRICE_LINE_KIND_ADJUSTMENT: Category.OTHER,
 }
@@ -198,7 +199,7 @@ class History:
         if courier is not None:
             online = self._replay.courier_id in self._replay.records.online
             if online:
-                self._enter(STATES[courier.phase], courier.moved_us)
+                self._enter(State.OFFLINE if courier.on_break else STATES[courier.phase], courier.moved_us)
             else:
                 self._enter(State.OFFLINE, max(at_us, courier.moved_us))
             if kind == "period_settled":  # the top-up is for the work before it

@@ -25,6 +25,7 @@ import { capital, epoch, moment, timestamp, vehicleName } from "/assets/shared/f
 import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
+import { hoursText } from "/assets/shared/timesheet.js";
 
 const { state, link } = shift;
 const problem = $("problem");
@@ -69,6 +70,29 @@ const goOfflineWithJobs = () =>
         ),
     goOffline,
   );
+
+const setBreak = (onBreak) =>
+  attempting(problem, async () => {
+    await shift.sync(); // reports and positions from before the break
+    await act("SetBreak", { onBreak });
+  });
+
+const breakCard = () =>
+  el(
+    "section",
+    { class: "card stack" },
+    el(
+      "h2",
+      { class: "address" },
+      gettext("On a break since {time}", { time: moment(epoch(state.work.courier.breakStartTime), false) }),
+    ),
+    el("p", {}, gettext("The break is not paid. You keep your jobs, and the page does not send your position.")),
+  );
+
+function todayText() {
+  if (state.work.courier?.hourlyWage) return `${hoursText(shift.workedToday())} h`;
+  return state.earnings ? moneyOf(state.earnings) : "–";
+}
 
 function startCard() {
   const option = (value) =>
@@ -122,7 +146,7 @@ const earningsLink = () =>
     "a",
     { class: "button", href: !link.isAway && `${inMarket("/me")}#today` },
     el("span", { class: "quiet" }, gettext("Today")),
-    el("strong", {}, state.earnings ? moneyOf(state.earnings) : "–"),
+    el("strong", {}, todayText()),
     !link.isAway && icon("next"),
   );
 
@@ -210,10 +234,11 @@ function drawRoute(isOnline, hasQuestion) {
   const stops = visits.flat();
   const canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
   const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0];
-  const later = visits.filter((visit) => visit !== next);
+  const later = visits.filter((visit) => visit !== next || shift.isOnBreak());
   const idle = isOnline ? ["waiting", null, waitingCard] : ["start", state.policy.vehicles, startCard];
   const missed = shift.missed().map((one) => [one.key, one, () => missedCard(one)]);
-  show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && !missed.length && idle, ...missed);
+  if (shift.isOnBreak()) show("now", ["break", null, breakCard]);
+  else show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && !missed.length && idle, ...missed);
   const choose = (visit) =>
     canBeNext(visit)
       ? () => {
@@ -232,6 +257,8 @@ function drawRoute(isOnline, hasQuestion) {
 }
 
 function controls(question, next, isOnline) {
+  if (shift.isOnBreak())
+    return ["break", () => button(gettext("End the break"), setBreak(false), { class: "large primary" })];
   // The server may reorder the stops of a visit, which must not replace its buttons.
   if (next)
     return [
@@ -274,9 +301,10 @@ function draw() {
   if (isStopped || !state.work || !state.policy) return;
   // Without a network nobody can answer.
   const isOnline = shift.isOnline();
+  const isAtWork = isOnline && !shift.isOnBreak();
   const question = !link.isAway && openQuestion(state.work);
   const { reservationOffers = [], reservedJobs = [] } = state.work;
-  device.follow(isOnline && !shift.isWatching, () => {
+  device.follow(isAtWork && !shift.isWatching, () => {
     recordPosition();
     draw();
   });
@@ -292,10 +320,15 @@ function draw() {
     ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]),
   );
   show("reserved", ...reservedJobs.filter((job) => !needsConfirmation(job)).map(reserved));
-  drawAlerts(isOnline);
+  drawAlerts(isAtWork);
   show("controls", ["controls", ...controls(question, next, isOnline)]);
-  show("leave", next && !shift.isClosing() && ["leave", null, () => button(gettext("Go offline"), goOfflineWithJobs)]);
-  show("earnings", ["link", [state.earnings, link.isAway], earningsLink]);
+  show(
+    "leave",
+    isAtWork && state.work.courier.hourlyWage && ["break", null, () => button(gettext("Take a break"), setBreak(true))],
+    (next || shift.isOnBreak()) &&
+      !shift.isClosing() && ["leave", null, () => button(gettext("Go offline"), goOfflineWithJobs)],
+  );
+  show("earnings", ["link", [todayText(), link.isAway], earningsLink]);
   $("earnings").hidden = $("main").hidden = false;
   updateQuestions();
   const wrongCodes = outbox.entries.filter(({ hasWrongCode }) => hasWrongCode).map(({ key }) => key);

@@ -6,6 +6,7 @@ import { epoch, localDate, seconds, useTimeZone } from "/assets/shared/formats.j
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 import { isOpen, labelHandovers, latestAttempt, missedStops, PICKUP, RETURN, stopOf } from "/assets/shared/stops.js";
+import { workedSeconds } from "/assets/shared/timesheet.js";
 
 // A stream that a change of the network has cut looks like a quiet one, so the page renews it.
 const STREAM_MS = 120_000;
@@ -71,6 +72,7 @@ export function forget() {
 // --- the state with the waiting reports
 
 export const isOnShift = () => (state.work?.courier?.state ?? "COURIER_STATE_OFFLINE") !== "COURIER_STATE_OFFLINE";
+export const isOnBreak = () => Boolean(state.work?.courier?.breakStartTime);
 export const isClosing = () =>
   Boolean(state.work?.courier?.closing) || outbox.entries.some(({ method }) => method === "GoOffline");
 export const isOnline = () => isOnShift() && (!isClosing() || openStops().length > 0);
@@ -221,8 +223,19 @@ async function readEarnings() {
   state.earnings = (
     await ask("PayService/GetStatement", { workerId: courierId, period: { date, length: "PERIOD_LENGTH_DAY" } })
   ).total;
+  if (state.work.courier?.hourlyWage) {
+    const { rows = [] } = await ask("PayService/GetTimesheet", { courierId });
+    state.workedS = workedSeconds(rows.filter(({ shift }) => localDate(epoch(shift.startTime)) === date));
+  }
   earningsAfter = after;
   changed();
+}
+
+/** Return the paid seconds of the running shift and of the others that began today. */
+export function workedToday() {
+  const { onlineTime, breakStartTime, breaks } = state.work.courier;
+  const running = (breakStartTime ? epoch(breakStartTime) : now()) - epoch(onlineTime) - seconds(breaks);
+  return (state.workedS ?? 0) + (isOnShift() ? Math.max(running, 0) : 0);
 }
 
 let policyDate = "";

@@ -142,8 +142,12 @@ const COURIER_STATES = {
 };
 
 /** Return [text, tone] of a courier with their live position. */
-export const courierState = ({ courier, livePosition }) =>
-  livePosition?.stale ? [gettext("no position"), "bad"] : COURIER_STATES[courier.state.replace("COURIER_STATE_", "")];
+export function courierState({ courier, livePosition }) {
+  if (courier.breakStartTime) return [gettext("on a break"), ""];
+  return livePosition?.stale
+    ? [gettext("no position"), "bad"]
+    : COURIER_STATES[courier.state.replace("COURIER_STATE_", "")];
+}
 
 /** Two letters that stand for a courier on the map and in the list: "Courier 12" is 12. */
 export function initialsOf(personId) {

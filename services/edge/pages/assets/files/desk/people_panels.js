@@ -9,6 +9,7 @@ import { jobRows, needNotice, pendingFacts } from "/assets/desk/job_panel.js";
 import { historyPart, part, phoneLink, showChanges } from "/assets/desk/panel.js";
 import { personButtons } from "/assets/desk/people.js";
 import { openTariff } from "/assets/month/tariff.js";
+import { openTimesheet } from "/assets/month/wages.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { ACCOUNTS } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
@@ -115,6 +116,10 @@ export async function courierPanel(courierId) {
       actions(
         { title, courier, admission, balance, recentJobs },
         button(gettext("Capacity"), () => openCapacity(courierId, courier.profile?.vehicleType), { class: "small" }),
+        (wage > 0 || courier.hourlyWage) &&
+          button(gettext("Timesheet"), () => openTimesheet({ personId: courierId, displayName: title }), {
+            class: "small",
+          }),
         ...personButtons(profile, "courier", showChanges),
       ),
       past,

@@ -3,13 +3,25 @@ import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
 import { ask, feed, inMarket, requestId } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
 import * as decision from "/assets/shared/decision.js";
-import { $, attempting, el, errorLine, field, figures, icon, onThemeChange, table } from "/assets/shared/elements.js";
+import {
+  $,
+  attempting,
+  button,
+  el,
+  errorLine,
+  field,
+  figures,
+  icon,
+  onThemeChange,
+  table,
+} from "/assets/shared/elements.js";
 import { epoch, localDate, measured, seconds, share, span, useTimeZone, when, words } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 import { followPolicy } from "/assets/shared/notice.js";
 import { reportForm } from "/assets/shared/reports.js";
+import { timesheet } from "/assets/shared/timesheet.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
@@ -144,6 +156,21 @@ function drawHours() {
   const onJobs = gettext("{share} of the time on jobs.", { share: share(rows[3].value / all) });
   charts.parts("hours", rows, sentence);
   $("hours-text").textContent = all ? `${sentence} ${onJobs}` : gettext("You were not online in this period.");
+}
+
+let shownSheet = "";
+
+async function loadTimesheet() {
+  if (viewer.role !== "courier") return;
+  const [year, present] = localDate(market.time).split("-").map(Number);
+  const months = [1, 2].map((back) => new Date(Date.UTC(year, present - back)).toISOString().slice(0, 7));
+  const sheets = await Promise.all(months.map((month) => ask("PayService/GetTimesheet", { courierId: me, month })));
+  const sheet = sheets[$("timesheet-month").value];
+  $("timesheet").hidden = !sheets.some(({ rows }) => rows);
+  if (shownSheet === JSON.stringify(sheet)) return; // keep the keyboard focus
+  shownSheet = JSON.stringify(sheet);
+  const contest = (one) => one.decisionId && button(gettext("See or contest"), () => attempt(() => openDecision(one)));
+  $("shifts").replaceChildren(...timesheet(sheet, contest));
 }
 
 // --- where to wait
@@ -321,7 +348,13 @@ async function load() {
   }
   busy = true;
   // Show a problem last, because a part that has arrived later would replace it.
-  const parts = await Promise.allSettled([loadStatement(), loadDecisions(), loadStanding(), loadMeasures()]);
+  const parts = await Promise.allSettled([
+    loadStatement(),
+    loadTimesheet(),
+    loadDecisions(),
+    loadStanding(),
+    loadMeasures(),
+  ]);
   const problem = parts.find(({ status }) => status === "rejected")?.reason;
   if (problem) $("hours-text").textContent = problem.message;
   busy = false;
@@ -340,6 +373,7 @@ function showChange({ time, timeZone = "UTC" }) {
 onThemeChange(drawHours);
 if (location.hash === "#today") $("period").value = "PERIOD_LENGTH_DAY";
 $("period").addEventListener("change", load);
+$("timesheet-month").addEventListener("change", load);
 $("ask-advice").addEventListener("click", askAdvice);
 $("more").addEventListener("click", () => attempt(loadOlder));
 // Staff who also work or order see this page as other couriers and clients do.

@@ -13,6 +13,7 @@ import {
 } from "/assets/month/amounts.js";
 import { openPeriod } from "/assets/month/period.js";
 import { download, settle, wholeList } from "/assets/month/requests.js";
+import { wagesSection } from "/assets/month/wages.js";
 import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
 import { loadMarket } from "/assets/shared/calls.js";
 import {
@@ -68,7 +69,7 @@ export async function showMonth(container) {
     state.replaceChildren(shown.running ? badge(pgettext("month", "running"), "info") : "");
     later.disabled = Boolean(shown.running);
     all.disabled = !shown.periods.some(isOpen);
-    for (const file of files) file.disabled = !shown.periods.length;
+    for (const file of files) file.disabled = !shown.periods.length && !shown.wages;
     body.replaceChildren(...contentOf(shown, policy, { settling, load, open: shown.periods.filter(isOpen) }));
     const hasLostFocus = document.activeElement === document.body || document.activeElement.disabled;
     if (mine > 1 && hasLostFocus) heading.focus({ preventScroll: true });
@@ -150,7 +151,7 @@ export async function showMonth(container) {
   await attempting(error, load)();
 }
 
-function contentOf({ month, periods, totals = [] }, policy, actions) {
+function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
   const notice = policy.payments?.onAccount
     ? ""
     : el(
@@ -160,6 +161,8 @@ function contentOf({ month, periods, totals = [] }, policy, actions) {
           "Fares and pay count as paid at once, so only cash is left to settle. To settle everything by month, set payments.on_account in the policy.",
         ),
       );
+  const hourly = wagesSection({ month, wages }, actions.load);
+  if (hourly && !periods.length) return [hourly];
   if (!periods.length)
     return [
       notice,
@@ -193,6 +196,7 @@ function contentOf({ month, periods, totals = [] }, policy, actions) {
   return [
     notice,
     list,
+    hourly,
     ...totals.map((total) =>
       sectionOf(
         month,

@@ -1,0 +1,105 @@
+"""Couriers who are paid by the hour: they get no pay by the job, and operators correct their timesheets."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.times import DAY_US, SECOND, micros
+from dispatcher.market.shared.interventions import record
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context, decides
+from dispatcher.money import ledger, wages
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.months_pb2 import Shift
+
+# --- No pay by the job
+
+
+def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
+    """Remove all pay by the job from the drafted offers and postings of couriers who are paid by the hour.
+
+    Other rules draft the same amounts for everybody. ``Job.pay`` stays, because the job can pass to a courier who is
+    paid by the job.
+    """
+    for event in events if state.columns.hourly else ():
+        match body := getattr(event, event.WhichOneof("body")):
+            case events_pb.OfferMade() | events_pb.ReservationOffered() if state.is_hourly(body.offer.courier_id):
+                _clear_offer(body.offer)
+            case (
+                events_pb.JobCompleted()
+                | events_pb.JobFailed()
+                | events_pb.JobCancelled()
+                | events_pb.JobHandedOver()
+                | events_pb.ReservationEnded()
+            ) if state.is_hourly(body.courier_id):
+                _leave_to_platform(body.postings)
+            case events_pb.OperatorActed(intervention=about) if state.is_hourly(about.courier_id):
+                if about.kind == pb.INTERVENTION_KIND_ACCEPT_REPORT:
+                    _leave_to_platform(body.postings)
+
+
+def _clear_offer(offer: offer_pb.Offer) -> None:
+    offer.pay.minor_units = offer.surge_minor_units = 0
+    for offered in offer.jobs:
+        offered.pay.CopyFrom(types_pb.Price(total=offer.pay))
+        offered.ClearField("waiting")
+
+
+def _leave_to_platform(postings: types_pb.Postings) -> None:
+    for leg in postings.legs:
+        if leg.account == ledger.COURIER:
+            leg.CopyFrom(types_pb.Posting(account=ledger.PLATFORM, minor_units=leg.minor_units, line=leg.line))
+
+
+# --- Corrections
+
+
+@decides(commands.CorrectShift)
+def correct_shift(state: MarketState, request: commands.CorrectShift, context: Context) -> str:
+    """Correct or add a shift, and post the difference of its wages. Return the id of the decision."""
+    asked, courier_id = request.asked, request.asked.courier_id
+    if courier_id not in state.profiles:
+        state.courier(courier_id)
+    earlier = next((one for one in request.shifts if one.shift_id == asked.shift_id), None)
+    if asked.shift_id and earlier is None:
+        raise NotFound("shift", str(asked.shift_id))
+    wage = earlier.hourly_wage if earlier else state.next_hourly_wage(courier_id)
+    if not wage:
+        raise WrongState("PAID_BY_THE_JOB", "the courier is paid by the job: set an hourly wage first")
+    shift = wages.shift_of(asked.start_time.seconds, asked.end_time.seconds, asked.breaks.seconds, wage)
+    _check_times(state, shift, request)
+    decision_id = record(
+        context,
+        pb.INTERVENTION_KIND_CORRECT_SHIFT,
+        asked,
+        wages.postings_of(shift, courier_id, state.policy.currency_code, earlier.gross_minor_units if earlier else 0),
+        courier_id=courier_id,
+        shift=shift,
+        earlier_shift=earlier,
+        time_zone=state.time_zone.key,
+    )
+    event = context.events[-1]
+    event.operator_acted.intervention.shift.shift_id = asked.shift_id or event.sequence
+    return decision_id
+
+
+def _check_times(state: MarketState, shift: Shift, request: commands.CorrectShift) -> None:
+    """Raise InvalidField unless the shift lies in the past, holds its breaks, and overlaps no other one."""
+    start_us, end_us = micros(shift.start_time), micros(shift.end_time)
+    if not start_us <= end_us <= start_us + DAY_US:
+        raise InvalidField("end_time", "must be within 24 hours after the start")
+    if end_us > request.until_us:
+        raise InvalidField("end_time", "must be in the past, and before a shift that is still running")
+    if shift.breaks.seconds * SECOND > end_us - start_us:
+        raise InvalidField("breaks", "must not be longer than the shift")
+    for other in request.shifts:
+        since_us, until_us = micros(other.start_time), micros(other.end_time)
+        if other.shift_id != request.asked.shift_id and max(start_us, since_us) < min(end_us, until_us):
+            text = f"overlaps the shift that begins at {moment_text(since_us, state.time_zone)}"
+            raise InvalidField("end_time" if start_us < since_us else "start_time", text, "SHIFTS_OVERLAP")

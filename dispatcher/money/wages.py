@@ -1,0 +1,36 @@
+"""Wages of couriers who are paid by the hour: the rows of a timesheet, and their lines in the ledger."""
+
+from __future__ import annotations
+
+from dispatcher.core.reasons import Value, money_value, reason
+from dispatcher.core.times import HOUR_US
+from dispatcher.money import ledger
+from dispatcher.money.tariffs import rounded
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.months_pb2 import Shift
+
+# After this time, the courier has probably forgotten to go offline. The market ends the shift, and marks it.
+LONG_SHIFT_US = 12 * HOUR_US
+
+
+def shift_of(start_s: int, end_s: int, breaks_s: int, hourly_wage: int) -> Shift:
+    """Return a shift with its wages, without an id. Times are in Unix seconds, and the wage is in minor units."""
+    worked_s = max(end_s - start_s - breaks_s, 0)
+    return Shift(
+        start_time={"seconds": start_s},
+        end_time={"seconds": end_s},
+        breaks={"seconds": breaks_s},
+        worked={"seconds": worked_s},
+        hourly_wage=hourly_wage,
+        gross_minor_units=rounded(hourly_wage * worked_s, 3600),
+    )
+
+
+def postings_of(shift: Shift, courier_id: str, currency: str, posted: int = 0) -> types_pb.Postings:
+    """Return the postings of a shift's wages, less the minor units that are ``posted`` for it already."""
+    values = Value(seconds=shift.worked.seconds), money_value(shift.hourly_wage, currency)
+    why = reason(types_pb.REASON_CODE_WAGES, *values)
+    if posted:
+        why = reason(types_pb.REASON_CODE_CORRECTED_WAGES, *values, money_value(posted, currency))
+    line = types_pb.PriceLine(kind=ledger.WAGES, minor_units=shift.gross_minor_units - posted, why=why)
+    return ledger.from_platform(ledger.COURIER, courier_id, currency, line)

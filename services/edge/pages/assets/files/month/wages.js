@@ -1,0 +1,89 @@
+// The hours and gross wages of a month, and the correction of a timesheet.
+import { amountText, framed, monthName, nameOf } from "/assets/month/amounts.js";
+import { ask, requestId } from "/assets/shared/calls.js";
+import { attempting, badge, button, el, errorLine, field, openDialog, table } from "/assets/shared/elements.js";
+import { epoch, localTime, seconds, timestamp, typedTime } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+import { viewerId } from "/assets/shared/session.js";
+import { hoursText, shiftTimes, timesheet } from "/assets/shared/timesheet.js";
+
+/** Create the table of wages, or nothing if there are none. ``reload()``: reads the month again. */
+export function wagesSection({ month, wages = [] }, reload) {
+  if (!wages.length) return "";
+  const title = gettext("Wages");
+  const rows = wages
+    .toSorted((one, other) => nameOf(one).localeCompare(nameOf(other)))
+    .map((one) => [
+      el(
+        "div",
+        { class: "month-name" },
+        button(nameOf(one), () => openTimesheet(one, month, reload), { class: "plain small" }),
+        one.shiftsToCheck && badge(gettext("check long shifts"), "warn"),
+      ),
+      [hoursText(seconds(one.worked)), "number"],
+      [amountText(one.grossMinorUnits), "number sum"],
+    ]);
+  return el(
+    "section",
+    { class: "card stack month-role" },
+    el("h3", {}, title),
+    el("p", { class: "quiet" }, gettext("Give these to your payroll. They are not part of the amounts to settle.")),
+    framed(table(title, [gettext("Name"), [gettext("Hours"), "number"], [gettext("Gross wages"), "number"]], rows)),
+  );
+}
+
+/** Show a courier's timesheet. ``month``: empty for the present one. ``changed()``: runs after a correction. */
+export function openTimesheet(person, month = "", changed = () => {}) {
+  const [body, error] = [el("div", { class: "stack" }), errorLine()];
+  const correct = (shift) => () => openCorrection(person.personId, shift, () => Promise.all([load(), changed()]));
+  const load = attempting(error, async () => {
+    const sheet = await ask("PayService/GetTimesheet", { courierId: person.personId, month });
+    body.replaceChildren(
+      el("h3", {}, monthName(sheet.month)),
+      ...timesheet(sheet, ({ shift }) =>
+        button(gettext("Correct"), correct(shift), { class: "small", "aria-description": shiftTimes(shift) }),
+      ),
+    );
+    dialog.querySelector("h2").focus();
+  });
+  const add = el("div", { class: "buttons end" }, button(gettext("Add a shift"), correct({})));
+  const dialog = openDialog(gettext("Timesheet of {name}", { name: nameOf(person) }), [error, body, add]);
+  load();
+}
+
+function openCorrection(courierId, shift, done) {
+  const [start, end] = [shift.startTime, shift.endTime].map((time) =>
+    el("input", { type: "datetime-local", required: true, value: time ? localTime(epoch(time)).slice(0, 16) : "" }),
+  );
+  const breaks = el("input", { type: "number", min: "0", value: String(Math.round(seconds(shift.breaks) / 60)) });
+  const [reason, error] = [el("input", { required: true, maxlength: 400 }), errorLine()];
+  // A value that stays keeps its seconds, and its side of a change of the clocks.
+  const stays = (input) => input.value === input.defaultValue;
+  const timeOf = (input, time) => (stays(input) ? time : timestamp(typedTime(input.value)));
+  const onsubmit = attempting(error, async () => {
+    const startTime = timeOf(start, shift.startTime);
+    await ask("OperationsService/CorrectShift", {
+      requestId: requestId(),
+      operatorId: viewerId(),
+      reason: reason.value,
+      courierId,
+      shiftId: shift.shiftId,
+      startTime,
+      endTime: end.value === start.value ? startTime : timeOf(end, shift.endTime),
+      breaks: stays(breaks) ? shift.breaks : `${breaks.value * 60}s`,
+    });
+    dialog.close();
+    await done();
+  });
+  const form = el(
+    "form",
+    { class: "stack", onsubmit },
+    field(gettext("Start of the shift"), start),
+    field(gettext("End of the shift"), end),
+    field(gettext("Breaks in minutes"), breaks),
+    field(gettext("Reason"), reason, gettext("The courier reads it, and can contest the correction.")),
+    error,
+    el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Save"))),
+  );
+  const dialog = openDialog(shift.shiftId ? shiftTimes(shift) : gettext("Add a shift"), form, "narrow");
+}

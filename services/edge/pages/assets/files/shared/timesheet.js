@@ -1,0 +1,46 @@
+// The timesheet of a courier who is paid by the hour, for the courier and for the desk.
+import { badge, el } from "/assets/shared/elements.js";
+import { epoch, localDate, minutes, moment, seconds, shortTime } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+import { currencyOf, money, moneyOf } from "/assets/shared/money.js";
+
+/** Seconds as hours and minutes, such as "152:05". */
+export function hoursText(worked) {
+  const all = Math.round(worked / 60);
+  return `${Math.floor(all / 60)}:${String(all % 60).padStart(2, "0")}`;
+}
+
+export const workedSeconds = (rows) => rows.reduce((all, { shift }) => all + seconds(shift.worked), 0);
+
+export function shiftTimes({ startTime, endTime }) {
+  const isOneDay = localDate(epoch(startTime)) === localDate(epoch(endTime));
+  return `${shortTime(startTime)} – ${isOneDay ? moment(epoch(endTime), false) : shortTime(endTime)}`;
+}
+
+/** Return the elements for a GetTimesheetResponse. ``control(row)``: the button of a row, if it has one. */
+export function timesheet({ rows = [], gross }, control) {
+  const item = (row) => {
+    const { shift, reason } = row;
+    const arithmetic = gettext("{hours} h × {wage} = {amount}, after {breaks} of breaks", {
+      hours: hoursText(seconds(shift.worked)),
+      wage: money(shift.hourlyWage, currencyOf(gross)),
+      amount: money(shift.grossMinorUnits, currencyOf(gross)),
+      breaks: minutes(seconds(shift.breaks)),
+    });
+    const text = el(
+      "div",
+      {},
+      el("strong", {}, shiftTimes(shift)),
+      " ",
+      shift.needsCheck && badge(gettext("very long: check the end"), "warn"),
+      el("div", { class: "quiet" }, arithmetic),
+      reason && el("div", {}, badge(gettext("corrected"), "info"), " ", el("q", {}, reason)),
+    );
+    return el("li", {}, text, control(row));
+  };
+  const total = { hours: hoursText(workedSeconds(rows)), amount: moneyOf(gross) };
+  return [
+    el("p", {}, gettext("{hours} hours and {amount} gross, in shifts that have ended.", total)),
+    el("ol", { class: "timesheet" }, ...rows.toReversed().map(item)),
+  ];
+}

@@ -1,0 +1,48 @@
+"""A courier takes a break, an operator corrects the shift, and the courier contests that."""
+
+from __future__ import annotations
+
+from playwright.async_api import Browser, expect
+
+from tests.support.browser import check_accessible
+from tests.system.pages.conftest import PATIENCE
+from tests.system.pages.desk import POLICY, running_desk
+from tests.system.pages.phone import phone_with
+
+
+async def test_a_shift_with_a_break_is_corrected_and_contested(browser: Browser) -> None:
+    async with (
+        running_desk(policy=f"{POLICY}[employment]\nhourly_wage = 1500\n") as desk,
+        phone_with(browser, f"{desk.url}/courier#token={desk.process.wallet.token('courier', 'bo')}", (20, 30)) as bo,
+        await browser.new_context() as context,
+    ):
+        context.set_default_timeout(PATIENCE)
+        await desk.open(page := await context.new_page())
+        await bo.go_online()
+        await bo.tap(bo.page.get_by_role("button", name="Take a break"))
+        await expect(page.get_by_text("on a break").first).to_be_visible()
+        await check_accessible(bo.page)
+        await bo.tap(bo.button("End the break"))
+        await bo.tap(bo.button("Go offline"))
+        await bo.all_sent()
+
+        await page.get_by_role("link", name="Month").click()
+        await page.locator("#month").get_by_role("button", name="bo", exact=True).click()
+        await page.get_by_role("button", name="Correct").click()
+        start = await page.get_by_label("Start of the shift").input_value()
+        await page.get_by_label("End of the shift").fill(start)
+        await page.get_by_label("Breaks in minutes").fill("00")
+        await page.get_by_role("dialog").get_by_label("Reason").fill("Only a test of the phone")
+        await check_accessible(page)
+        await page.get_by_role("button", name="Save").click()
+        await expect(page.locator(".timesheet")).to_contain_text("Only a test of the phone")
+        await expect(page.locator(".timesheet")).to_contain_text("0:00 h × $15.00 = $0.00")
+
+        await expect(bo.alerts).to_contain_text("An operator corrected your timesheet. Before:")
+        await bo.page.get_by_role("link", name="Today").click()
+        await expect(bo.page.locator("#floor")).to_contain_text("You are paid by the hour: $15.00")
+        await check_accessible(bo.page)
+        await bo.page.get_by_role("button", name="See or contest").click()
+        await bo.page.get_by_label("What is wrong with it?").fill("I was at work")
+        await bo.page.get_by_role("button", name="Contest this decision").click()
+        await expect(bo.page.locator("#contested")).to_contain_text("A human will answer")
