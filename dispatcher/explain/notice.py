@@ -14,8 +14,9 @@ from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import SECOND, span
 from dispatcher.explain.guarantees import guarantees, wage_sentences
-from dispatcher.languages import ENGLISH, N_, Language, quantities
+from dispatcher.languages import ENGLISH, N_, Language, quantities, reasons
 from dispatcher.languages.quantities import amount
+from dispatcher.money.tariffs import band_reason, urgency_reason, zone_reason
 from dispatcher.policy.defaults import DAY_S
 from gig.v1 import policy_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
@@ -196,6 +197,11 @@ def _pay(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[s
         else N_("Before tips, each {kind} pays {rates}.")
     )
     yield language.gettext(pays, kind=kind, rates=rates or least)
+    if extras := [f"{amount(rate, currency, language)} ({case})" for rate, case in _extras(tariff, language) if rate]:
+        yield language.gettext(
+            "These amounts are added to the base, with at most one for zones and one for the distance: {amounts}.",
+            amounts="; ".join(extras),
+        )
     if tariff.waiting_per_minute:
         yield language.gettext(
             "During a {kind}, waiting pays {amount} a minute after {time}.",
@@ -203,6 +209,17 @@ def _pay(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[s
             amount=amount(tariff.waiting_per_minute, currency, language),
             time=_time(tariff.waiting_free, language),
         )
+
+
+def _extras(tariff: pb.Tariff, language: Language) -> list[tuple[int, str]]:
+    """Return the amount of each surcharge and distance band, and when it applies."""
+    return [
+        *((row.amount, reasons.sentence(zone_reason(row), language)) for row in tariff.zone_prices),
+        *((band.amount, reasons.sentence(band_reason(band), language)) for band in tariff.distance_bands),
+        (tariff.per_parcel, language.gettext("each parcel beyond {number}", number=tariff.included_parcels)),
+        (tariff.per_kg, language.gettext("each started kilogram beyond {number}", number=tariff.included_kg)),
+        (tariff.urgent, reasons.sentence(urgency_reason(tariff), language)),
+    ]
 
 
 # --- Standing

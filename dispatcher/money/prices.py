@@ -11,7 +11,21 @@ from dispatcher.core.messages import copied
 from dispatcher.core.reasons import Value, Why, money_value, nested, reason, why_of, with_why
 from dispatcher.core.times import SECOND, span
 from dispatcher.money.surge import NO_SURGE_PERCENT
-from dispatcher.money.tariffs import BASIS_POINTS, Rates, add_line, capped, price, rounded, saturated
+from dispatcher.money.tariffs import (
+    BASIS_POINTS,
+    NO_SURCHARGES,
+    PARCELS,
+    URGENT,
+    WEIGHT,
+    ZONE,
+    Rates,
+    Surcharges,
+    add_line,
+    capped,
+    price,
+    rounded,
+    saturated,
+)
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -40,7 +54,9 @@ class Surge:
     supply: float = 0.0
 
 
-def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy, surge: Surge) -> int:
+def price_job(
+    job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy, surge: Surge, added: Surcharges = NO_SURCHARGES
+) -> int:
     """Fill in fare, pay and surge of a job that has none, by its trip and its stops. Return the higher total.
 
     Multiplicative surge raises the fare by (multiplier - 1) x the fare. Additive surge raises it by (multiplier - 1) x
@@ -48,7 +64,9 @@ def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy
     Science 68 (2022). The courier gets the policy's share of what surge adds. The platform alone bears a discount.
     """
     metres, seconds, stops = job.trip_distance_metres, job.trip_duration.seconds, _stops_with_fee(job)
-    highest = max(price(job.fare, fare, metres, seconds, stops), price(job.pay, pay, metres, seconds, stops))
+    highest = max(
+        price(job.fare, fare, metres, seconds, stops, added[0]), price(job.pay, pay, metres, seconds, stops, added[1])
+    )
     if surge.percent == NO_SURGE_PERCENT:
         return highest
     currency = policy.currency_code
@@ -150,7 +168,7 @@ def append_line(priced: types_pb.Price, line: types_pb.PriceLine) -> None:
 
 DISTANCE, TIME = types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
 STOPS, CARRIED_OVER = types_pb.PRICE_LINE_KIND_STOPS, types_pb.PRICE_LINE_KIND_CARRIED_OVER
-_OF_TRIP = frozenset({types_pb.PRICE_LINE_KIND_BASE, DISTANCE, TIME, STOPS})
+_OF_TRIP = frozenset({types_pb.PRICE_LINE_KIND_BASE, DISTANCE, TIME, STOPS, ZONE, PARCELS, WEIGHT, URGENT})
 # Lines that raise or lower the sum of the trip's lines.
 _ON_TOP = frozenset({types_pb.PRICE_LINE_KIND_MINIMUM, SURGE, CARRIED_OVER, PLUGIN})
 
@@ -172,7 +190,7 @@ def prorated(priced: types_pb.Price, job: job_pb.Job, served: Served) -> list[ty
     """Return the lines of a job's fare or pay for a part of its trip. Their sum is never more than the whole.
 
     Distance, time and stops are prorated by their served share. Minimum and surge are prorated by the resulting share
-    of the trip's price. The base and other lines, such as waiting, apply in full.
+    of the trip's price. The base and other lines, such as waiting, apply in full. Zone and urgency follow distance.
     """
     currency, metres, seconds = job.fare.total.currency_code, job.trip_distance_metres, job.trip_duration.seconds
     stops = _stops_with_fee(job)
@@ -181,6 +199,7 @@ def prorated(priced: types_pb.Price, job: job_pb.Job, served: Served) -> list[ty
         TIME: _Share(served.seconds, seconds, lambda number: Value(seconds=number)),
         STOPS: _Share(served.stops, stops, lambda number: Value(count=number)),
     }
+    shares[ZONE] = shares[URGENT] = shares[DISTANCE]
     trip = [line for line in priced.lines if line.kind in _OF_TRIP]
     part = sum(_part(line, shares.get(line.kind), currency).minor_units for line in trip)
     whole = sum(line.minor_units for line in trip)

@@ -8,7 +8,7 @@ from numbers import Integral
 
 from dispatcher.core.plugins import Plugin
 from dispatcher.money.prices import PLUGIN, Surge, append_line, price_job
-from dispatcher.money.tariffs import MOST, Rates
+from dispatcher.money.tariffs import MOST, NO_SURCHARGES, Rates, Surcharges
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -44,6 +44,7 @@ class PricingProblem:
     demand: float
     supply: float
     _policy: policy_pb.Policy = field(repr=False)
+    _surcharges: Surcharges = field(default=NO_SURCHARGES, repr=False)
 
 
 def tariff_prices(trip: PricingProblem) -> tuple[int, int]:
@@ -53,7 +54,7 @@ def tariff_prices(trip: PricingProblem) -> tuple[int, int]:
     """
     job = job_pb.Job(stops=[job_pb.JobStop() for _ in trip.places])
     job.trip_distance_metres, job.trip_duration.seconds = trip.metres, trip.seconds
-    price_job(job, trip.fare_rates, trip.pay_rates, trip._policy, Surge(trip.surge_percent))
+    price_job(job, trip.fare_rates, trip.pay_rates, trip._policy, Surge(trip.surge_percent), trip._surcharges)
     return job.fare.total.minor_units, job.pay.total.minor_units
 
 

@@ -1,12 +1,14 @@
-"""Apply a tariff to a trip: base, distance and time, raised to a minimum. All amounts are integers."""
+"""Apply a tariff to a trip: base, distance, time and surcharges, raised to a minimum. All amounts are integers."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Container, Iterable, Sequence
+from dataclasses import dataclass, field
 from functools import lru_cache
+from typing import NamedTuple
 
 from dispatcher.core.reasons import Value, money_value, nested, reason
+from dispatcher.core.times import span
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
@@ -47,7 +49,7 @@ BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_D
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """The amounts of a tariff in minor units."""
+    """The amounts of a tariff in minor units. ``extras``: the tariff, if it has distance bands or surcharges."""
 
     currency: str
     base: int
@@ -55,11 +57,14 @@ class Rates:
     per_minute: int
     per_stop: int
     minimum: int
+    extras: policy_pb.Tariff | None = field(default=None, hash=False)
 
 
 def rates_of(tariff: policy_pb.Tariff, currency: str) -> Rates:
     """Return the rates of a tariff."""
-    return Rates(currency, tariff.base, tariff.per_km, tariff.per_minute, tariff.per_stop, tariff.minimum)
+    has_extras = tariff.zone_prices or tariff.distance_bands or tariff.per_parcel or tariff.per_kg or tariff.urgent
+    extras = tariff if has_extras else None
+    return Rates(currency, tariff.base, tariff.per_km, tariff.per_minute, tariff.per_stop, tariff.minimum, extras)
 
 
 def tariff_for(kind: types_pb.JobKind, tariffs: Iterable[policy_pb.Tariff]) -> policy_pb.Tariff | None:
@@ -76,10 +81,17 @@ def usual_kind(policy: policy_pb.Policy) -> types_pb.JobKind:
     return types_pb.JOB_KIND_RIDE if tariff_for(delivery, policy.fares) is None else delivery
 
 
-def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: int = 0) -> int:
+def price(
+    into: types_pb.Price,
+    rates: Rates,
+    metres: int,
+    seconds: int,
+    stops: int = 0,
+    added: Sequence[types_pb.PriceLine] = (),
+) -> int:
     """Fill an empty price with the lines of a trip, and return its total, to which they add up.
 
-    ``stops``: the number of stops between pickup and drop-off.
+    ``stops``: the number of stops between pickup and drop-off. ``added``: the lines of ``surcharges``.
     """
     into.CopyFrom(_blank_price(rates))
     total, lines = rates.base, into.lines
@@ -99,6 +111,13 @@ def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: 
             else reason(types_pb.REASON_CODE_STOPS, Value(count=stops), rate)
         )
         total += add_line(into, types_pb.PRICE_LINE_KIND_STOPS, rates.per_stop * stops, why)
+    if rates.extras:
+        reached = [band for band in rates.extras.distance_bands if band.from_metres <= metres]
+        band = max(reached, key=lambda one: one.from_metres, default=None)
+        if band and band.amount:
+            total += add_line(into, DISTANCE, band.amount, band_reason(band))
+        lines.extend(added)
+        total += sum(line.minor_units for line in added)
     if total < rates.minimum:
         why = reason(types_pb.REASON_CODE_MINIMUM, money_value(rates.minimum, rates.currency))
         total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, why)
@@ -124,3 +143,66 @@ def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, wh
     """Add a line and return its amount."""
     into.lines.add(kind=kind, minor_units=amount, why=why)
     return amount
+
+
+# --- Surcharges
+
+ZONE, URGENT = types_pb.PRICE_LINE_KIND_ZONE, types_pb.PRICE_LINE_KIND_URGENCY
+PARCELS, WEIGHT = types_pb.PRICE_LINE_KIND_PARCELS, types_pb.PRICE_LINE_KIND_WEIGHT
+# The lines for a fare, and those for the pay.
+Surcharges = tuple[Sequence[types_pb.PriceLine], Sequence[types_pb.PriceLine]]
+NO_SURCHARGES: Surcharges = ((), ())
+
+
+class Shipment(NamedTuple):
+    """The names of the zones that contain the pickup and the drop-off of a job, and all that it loads."""
+
+    from_zones: Container[str]
+    to_zones: Container[str]
+    parcels: int
+    grams: int
+
+
+def surcharges(
+    tariff: policy_pb.Tariff, currency: str, shipment: Shipment, *, urgent: bool
+) -> list[types_pb.PriceLine]:
+    """Return the lines for zones, parcels, weight and urgency that have an amount."""
+    found = types_pb.Price()
+    for row in tariff.zone_prices:
+        ends = (row.from_zone, shipment.from_zones), (row.to_zone, shipment.to_zones)
+        if all(not name or name in zones for name, zones in ends):
+            add_line(found, ZONE, row.amount, zone_reason(row))
+            break
+    started_kg = (shipment.grams + 999) // 1000
+    for kind, code, count, included, rate in (
+        (PARCELS, types_pb.REASON_CODE_PARCELS, shipment.parcels, tariff.included_parcels, tariff.per_parcel),
+        (WEIGHT, types_pb.REASON_CODE_WEIGHT, started_kg, tariff.included_kg, tariff.per_kg),
+    ):
+        if count > included:
+            why = reason(code, Value(count=count - included), money_value(rate, currency), Value(count=included))
+            add_line(found, kind, rate * (count - included), why)
+    if urgent:
+        add_line(found, URGENT, tariff.urgent, urgency_reason(tariff))
+    return [line for line in found.lines if line.minor_units]
+
+
+def is_urgent(tariff: policy_pb.Tariff, left_us: float) -> bool:
+    """Return whether a job is urgent that has so much time from its earliest pickup to its deadline."""
+    return left_us <= span(tariff.urgent_within)
+
+
+def zone_reason(row: policy_pb.ZonePrice) -> Reason:
+    """Return the trips that a price by zone applies to."""
+    anywhere = nested(reason(types_pb.REASON_CODE_ANYWHERE))
+    ends = (Value(name=name) if name else anywhere for name in (row.from_zone, row.to_zone))
+    return reason(types_pb.REASON_CODE_ZONES, *ends)
+
+
+def band_reason(band: policy_pb.DistanceBand) -> Reason:
+    """Return the trips that a distance band applies to."""
+    return reason(types_pb.REASON_CODE_DISTANCE_BAND, Value(metres=band.from_metres))
+
+
+def urgency_reason(tariff: policy_pb.Tariff) -> Reason:
+    """Return the jobs that are urgent by a tariff."""
+    return reason(types_pb.REASON_CODE_URGENT, Value(seconds=tariff.urgent_within.seconds))

@@ -61,7 +61,7 @@ NAMES_NO_ONE = complete(
             *("name", "description", "parameter", "source", "tag", "word", "skills", "network", "currency_code"),
             *("device_id", "roles", "column"),
             *("documents", "obstacles", "delays"),
-            *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
+            *("zone", "from_zone", "to_zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.
             *("code", "client_name", "client_phone"),
             *("media_type", "code_seed"),

@@ -35,6 +35,7 @@ from dispatcher.market.job_model.stops import (
     wanted_us,
     with_route,
 )
+from dispatcher.market.job_model.surcharges import surcharges_of
 from dispatcher.market.rounds.plan_checks import Plan
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.shared.job_checks import check_job, check_room_for_stops
@@ -226,8 +227,8 @@ def _price(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point
         job_pb.Job(stops=one.stops, trip_distance_metres=one.trip_distance_metres, trip_duration=one.trip_duration)
         for one in (present, changed)
     )
-    price_job(old, *rates, policy, applied_surge(job))
-    price_job(new, *rates, policy, surge)
+    price_job(old, *rates, policy, applied_surge(job), surcharges_of(job, rates, state.zones, now_us, job))
+    price_job(new, *rates, policy, surge, surcharges_of(changed, rates, state.zones, now_us, job))
     fare, pay = changed_price(job.fare, old.fare, new.fare), changed_price(job.pay, old.pay, new.pay)
     for price, tariff in zip((fare, pay), rates, strict=True):
         add_detour(price, tariff, *_detour(state, job, changed, here))

@@ -25,6 +25,7 @@ from dispatcher.market.payments import accounts, evidence, settlement, wages
 from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.shared.tariff_checks import check_policy_zones
 from dispatcher.market.state.deadlines import DueEntry
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -34,6 +35,7 @@ from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.state.zone_queue import queue_place
 from dispatcher.market.travel.roads import check_roads
 from geo.travel.roads.model import Roads, RouteQuery
+from geo.zones.geojson import zones_from_geojson
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -107,6 +109,9 @@ class Market:
         if zones_geojson:
             zones = oversight_pb.SetZonesRequest(geojson=zones_geojson, operator_id="opening")
             policy_and_zones.set_zones(self.state, zones, context)
+        if any(tariff.zone_prices for tariff in (*policy.fares, *policy.pays)):
+            document = context.events[-1].zones_set.geojson
+            check_policy_zones(policy, zones_from_geojson(document) if document else self.state.zones)
         return context.events
 
     def resuming(self, now_us: int, *, secret: bytes, lost_events: int = 0) -> list[Event]:

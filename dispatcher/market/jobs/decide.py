@@ -17,6 +17,7 @@ from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.promises import promised_us, trip_of
 from dispatcher.market.job_model.schedule import visits_of
 from dispatcher.market.job_model.stops import FIRST, expected_us, points_of, route_of, wanted_us, with_route
+from dispatcher.market.job_model.surcharges import surcharges_of
 from dispatcher.market.jobs.readiness import pay_for_pickup_wait
 from dispatcher.market.reservations.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.rounds.offers import open_offers, withdrawal
@@ -34,6 +35,7 @@ from dispatcher.money import cancellation, ledger
 from dispatcher.money.floors import less_earned
 from dispatcher.money.prices import price_job, served_fare, waiting
 from dispatcher.money.pricing_plugins import PricingProblem, reprice
+from dispatcher.money.tariffs import NO_SURCHARGES, Surcharges
 from geo.positions.cells import cell_at
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -267,14 +269,18 @@ def _price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: in
     own = state.client_tariff(job.client_id)
     if any(fare.kind == spec.kind for fare in own.fares):
         job.tariff_version = own.version
-    check_price(price_job(job, *state.rules_of(job).rates[spec.kind], policy, surge), policy.currency_code)
+    fare, pay = state.rules_of(job).rates[spec.kind]
+    added = surcharges_of(job, (fare, pay), state.zones, now_us) if fare.extras or pay.extras else NO_SURCHARGES
+    check_price(price_job(job, fare, pay, policy, surge, added), policy.currency_code)
     if state.plugins.pricing is not None:
-        reprice(job, state.plugins.pricing, _pricing_problem(state, job, surge.percent, now_us))
+        reprice(job, state.plugins.pricing, _pricing_problem(state, job, surge.percent, added, now_us))
     fill_estimates(state, job, now_us)
     estimate_arrival(state, job, now_us)
 
 
-def _pricing_problem(state: MarketState, job: job_pb.Job, surge_percent: int, now_us: int) -> PricingProblem:
+def _pricing_problem(
+    state: MarketState, job: job_pb.Job, surge_percent: int, added: Surcharges, now_us: int
+) -> PricingProblem:
     """Return a new job as a pricing plug-in sees it."""
     places = tuple(points_of(job))
     fare_rates, pay_rates = state.rules_of(job).rates[job.kind]
@@ -294,4 +300,5 @@ def _pricing_problem(state: MarketState, job: job_pb.Job, surge_percent: int, no
         demand=demand,
         supply=supply,
         _policy=state.policy,
+        _surcharges=added,
     )

@@ -27,6 +27,7 @@ from dispatcher.market.job_model.stops import (
     route_of,
     with_route,
 )
+from dispatcher.market.job_model.surcharges import surcharges_of
 from dispatcher.market.jobs.progress import job_floor
 from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
 from dispatcher.market.payments.evidence import JobTrail
@@ -178,7 +179,8 @@ def _rest(state: MarketState, changed: job_pb.Job, least_pay: int, now_us: int) 
     )
     priced.pay.total.currency_code = changed.pay.total.currency_code
     if (rates := state.rules_of(changed).rates.get(changed.kind)) is not None:
-        price_job(priced, *rates, state.policy_of(changed), applied_surge(changed))
+        added = surcharges_of(rest, rates, state.zones, now_us, rest)
+        price_job(priced, *rates, state.policy_of(changed), applied_surge(changed), added)
     missing = max(least_pay - priced.pay.total.minor_units, 0)
     append_line(priced.pay, types_pb.PriceLine(kind=CARRIED_OVER, minor_units=missing, why=FROM_EARLIER_PRICE))
     rest.pay.CopyFrom(priced.pay)

@@ -11,6 +11,7 @@ from dispatcher.market.job_model.parameters import CAP_ENDS_WITHIN_US, CAP_START
 from dispatcher.market.reservations.decide import end_with_terms
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.shared.job_checks import check_at_most
+from dispatcher.market.shared.tariff_checks import check_policy_zones, check_priced_zones_stay
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -33,6 +34,7 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
     if state.policy.version:
         _check_caps(state, request.policy, now_us)
+        check_policy_zones(request.policy, state.zones)
     check_roads(request.policy, state.roads)
     urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, request.policy)
     earliest_us = now_us if urgent else now_us + span(state.policy.notice_period)
@@ -96,6 +98,7 @@ def set_zones(state: MarketState, request: SetZonesRequest, context: Context) ->
         zones = zones_from_geojson(request.geojson.removeprefix(BYTE_ORDER_MARK))
     except ZoneError as error:
         raise ZonesInvalid(error.sentences) from error
+    check_priced_zones_stay(state, zones)
     # The log keeps the repaired document, so that reading it again gives the same zones.
     body = events_pb.ZonesSet(
         geojson=zones.document, operator_id=request.operator_id, previous_sequence=state.zones_sequence

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import choice_text
 from dispatcher.market.shared.interventions import record
+from dispatcher.market.shared.tariff_checks import check_tariff_zones
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import transparency_service_pb2 as pb
@@ -20,6 +21,7 @@ def set_client_tariff(state: MarketState, request: SetClientTariffRequest, conte
         if kind not in state.job_rules.rates or kind in kinds[:number]:
             problem = "occurs twice" if kind in kinds[:number] else "is not a kind of job that the policy prices"
             raise InvalidField(f"fares[{number}].kind", f"{choice_text(types_pb.JobKind, kind)} {problem}")
+    check_tariff_zones(request.fares, state.zones, "fares")
     present = state.client_tariff(client_id)
     if present.fares != request.fares:
         tariff = pb.ClientTariff(client_id=client_id, version=present.version + 1, fares=request.fares)

@@ -13,9 +13,11 @@ from dispatcher.core.times import micros
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.languages import Language
+from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
+from dispatcher.money.tariffs import Shipment, price, rates_of, surcharges
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
@@ -99,6 +101,18 @@ class OperationsService:
 
     async def reverse_entry(self, call: Call[operations_pb.ReverseEntryRequest]) -> Message:
         return await months.reverse(self._served, call)
+
+    async def preview_tariff(
+        self, call: Call[operations_pb.PreviewTariffRequest]
+    ) -> operations_pb.PreviewTariffResponse:
+        tariff, response = call.request.tariff, operations_pb.PreviewTariffResponse()
+        rates = rates_of(tariff, queries.policy(self._served.market).currency_code)
+        for job in call.request.examples:
+            shipment = Shipment({job.from_zone}, {job.to_zone}, job.load.parcels, job.load.weight_grams)
+            added = surcharges(tariff, rates.currency, shipment, urgent=job.urgent)
+            price(response.prices.add(), rates, job.metres, job.duration.seconds, added=added)
+        write_sentences(response, await language_of(call))
+        return response
 
     async def get_client_tariff(
         self, call: Call[operations_pb.GetClientTariffRequest]

@@ -180,6 +180,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "PageService/ReplayPicture": ReplayPictureRequest(time={"seconds": 2**32}),
         "AccessService/ListDevices": access_pb.ListDevicesRequest(person_id=person),
         "AccessService/SignOut": access_pb.SignOutRequest(request_id="cross", operator_id=person, person_id="guest"),
+        "OperationsService/PreviewTariff": operations_pb.PreviewTariffRequest(tariff={"kind": "JOB_KIND_RIDE"}),
         "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
         "OperationsService/Intervene": operations_pb.InterveneRequest(
             request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]

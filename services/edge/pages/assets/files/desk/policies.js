@@ -1,6 +1,7 @@
 // The policy: how a change or an included policy differs from the one in force, and its publication with notice.
+import { openMarketTariff } from "/assets/month/tariff.js";
 import { ask, requestId } from "/assets/shared/calls.js";
-import { $, choice, table } from "/assets/shared/elements.js";
+import { $, attempting, choice, table } from "/assets/shared/elements.js";
 import { seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
@@ -93,6 +94,15 @@ function changed() {
 }
 
 export function startPolicies() {
+  const published = () => {
+    changed();
+    showPolicy();
+  };
+  for (const name of ["fares", "pays"])
+    $(`edit-${name}`).addEventListener(
+      "click",
+      attempting($("policy-error"), () => openMarketTariff(name, published)),
+    );
   $("policy-changes").placeholder = '[offers]\ntime_to_answer = "45s"';
   $("policy-form").addEventListener("submit", compare);
   $("policy-form").addEventListener("input", changed);

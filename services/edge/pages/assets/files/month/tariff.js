@@ -1,123 +1,115 @@
-// A dialog in which an operator gives a client a tariff of their own.
-import { typedAmount } from "/assets/month/amounts.js";
-import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
+// Dialogs in which an operator edits the tariffs of the market, or gives a client their own.
+import { tariffEditor } from "/assets/month/tariff_editor.js";
+import { ask, loadMarket, loadZones, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
-import { seconds } from "/assets/shared/formats.js";
+import { epoch, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf, money } from "/assets/shared/money.js";
+import { market } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 
-const RATES = {
-  base: gettext("Per job"),
-  perKm: gettext("Per kilometre"),
-  perMinute: gettext("Per minute"),
-  perStop: gettext("Per extra stop"),
-  minimum: gettext("Minimum fare"),
-  waitingPerMinute: gettext("Waiting, per minute"),
-};
-const KINDS = {
+const KINDS = { JOB_KIND_RIDE: gettext("Rides"), JOB_KIND_DELIVERY: gettext("Deliveries") };
+const OWN = {
   JOB_KIND_RIDE: gettext("Own prices for rides"),
   JOB_KIND_DELIVERY: gettext("Own prices for deliveries"),
 };
 
+async function zoneNames() {
+  const { features = [] } = await loadZones();
+  return [...new Set(features.map(({ properties }) => properties?.name).filter(Boolean))];
+}
+
+/** ``save()``: resolves to the sentence that confirms it. */
+function openForm(title, hint, content, version, save) {
+  const error = errorLine();
+  const onsubmit = attempting(error, async () => {
+    const done = await save();
+    dialog.close();
+    toast(done);
+  });
+  const buttons = el(
+    "div",
+    { class: "buttons end" },
+    version && badge(gettext("version {number}", { number: version })),
+    button(gettext("Cancel"), () => dialog.close()),
+    el("button", { class: "primary" }, gettext("Save")),
+  );
+  const form = el(
+    "form",
+    { class: "month-tariff", onsubmit },
+    el("p", { class: "quiet" }, hint),
+    ...content,
+    error,
+    buttons,
+  );
+  const dialog = openDialog(title, form, "wide");
+}
+
 /** Open the tariff of a client. Throws if it cannot be read. */
 export async function openTariff(clientId) {
-  const [policy, { tariff }, { profile }] = await Promise.all([
+  const [policy, zones, { tariff }, { profile }] = await Promise.all([
     loadMarket(),
+    zoneNames(),
     ask("OperationsService/GetClientTariff", { clientId }),
     ask("PeopleService/GetProfile", { personId: clientId }),
   ]);
-  const parts = policy.fares.map((usual) =>
-    partOf(
-      usual,
-      tariff.fares?.find((own) => own.kind === usual.kind),
-    ),
-  );
-  const error = errorLine();
+  const content = [];
+  const editors = policy.fares.map((usual) => {
+    const own = tariff.fares?.find(({ kind }) => kind === usual.kind);
+    const editor = tariffEditor(OWN[usual.kind], own ?? usual, zones, usual);
+    const onchange = ({ target }) => editor.element.toggleAttribute("disabled", !target.checked);
+    const isOwn = el("input", { type: "checkbox", checked: Boolean(own), onchange });
+    editor.element.disabled = !own;
+    content.push(el("label", { class: "check" }, isOwn, el("strong", {}, OWN[usual.kind])), editor.element);
+    return editor;
+  });
   const reason = el("input", { required: true, maxlength: 400, value: gettext("Agreed with the client") });
-  const save = attempting(error, async () => {
+  content.push(field(gettext("Reason"), reason, gettext("The client can read it.")));
+  const title = gettext("Tariff of {name}", { name: profile?.displayName || clientId });
+  const hint = gettext(
+    "Prices are in {currency} and include tax. They apply to new jobs. Couriers get the pay of the policy.",
+    { currency: market.currency.code },
+  );
+  openForm(title, hint, content, tariff.version, async () => {
     await ask("OperationsService/SetClientTariff", {
       requestId: requestId(),
       operatorId: viewerId(),
       reason: reason.value,
       clientId,
-      fares: parts.flatMap((part) => part.read()),
+      fares: editors.filter(({ element }) => !element.disabled).map(({ read }) => read()),
     });
-    dialog.close();
-    toast(gettext("The tariff is saved."));
+    return gettext("The tariff is saved.");
   });
-  const dialog = openDialog(
-    gettext("Tariff of {name}", { name: profile?.displayName || clientId }),
-    el(
-      "form",
-      { class: "month-tariff", onsubmit: save },
-      el(
-        "p",
-        { class: "quiet" },
-        gettext(
-          "Prices are in {currency} and include tax. They apply to new jobs. Couriers get the pay of the policy.",
-          { currency: market.currency.code },
-        ),
-      ),
-      ...parts.map((part) => part.element),
-      field(gettext("Reason"), reason, gettext("The client can read it.")),
-      error,
-      el(
-        "div",
-        { class: "buttons end" },
-        tariff.version && badge(gettext("version {number}", { number: tariff.version })),
-        button(gettext("Cancel"), () => dialog.close()),
-        el("button", { class: "primary" }, gettext("Save")),
-      ),
-    ),
-  );
 }
 
-/**
- * Create the fields of one kind of job. ``read()`` returns its Tariff in a list, which is empty if the policy's
- * applies.
- */
-function partOf(usual, own) {
-  const shown = own ?? usual;
-  const inputs = Object.keys(RATES).map((name) => [
-    name,
-    el("input", { ...AMOUNT, required: true, value: typedAmount(shown[name]) }),
-  ]);
-  const free = el("input", {
-    type: "number",
-    min: 0,
-    max: 1440,
-    step: "any",
-    required: true,
-    value: seconds(shown.waitingFree) / 60,
+/** Return the policy to edit. A publication replaces an announced one, so it keeps its changes and a later date. */
+async function latestPolicy() {
+  const { policy, announced } = await ask("OversightService/GetPolicy");
+  const notice = seconds(policy.noticePeriod);
+  const isLater = announced && epoch(announced.effectiveTime) > market.time + notice + 60;
+  return { policy: announced?.policy ?? policy, notice, effectiveTime: isLater ? announced.effectiveTime : undefined };
+}
+
+/** Open the market's tariffs. ``name``: fares or pays. Throws if they cannot be read. */
+export async function openMarketTariff(name, onPublished) {
+  const [{ policy, notice, effectiveTime }, zones] = await Promise.all([latestPolicy(), zoneNames()]);
+  const editors = policy[name].map((tariff) => tariffEditor(KINDS[tariff.kind], tariff, zones));
+  const content = editors.flatMap(({ element }) => [el("h3", {}, element.ariaLabel), element]);
+  const wait = effectiveTime ? epoch(effectiveTime) - market.time : notice;
+  const hint = [
+    gettext("Amounts are in {currency}, and apply to new jobs.", { currency: market.currency.code }),
+    wait
+      ? gettext("Changes take effect {duration} after their publication.", { duration: span(wait) })
+      : gettext("Changes take effect at once."),
+  ].join(" ");
+  openForm(name === "fares" ? gettext("Edit fares") : gettext("Edit pay"), hint, content, null, async () => {
+    const latest = await latestPolicy();
+    const response = await ask("OversightService/SetPolicy", {
+      requestId: requestId(),
+      operatorId: viewerId(),
+      policy: { ...latest.policy, [name]: editors.map(({ read }) => read()) },
+      effectiveTime: latest.effectiveTime,
+    });
+    onPublished();
+    return gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) });
   });
-  const fields = el(
-    "fieldset",
-    { class: "fields", disabled: !own, "aria-label": KINDS[usual.kind] },
-    ...inputs.map(([name, input]) =>
-      field(RATES[name], input, gettext("Policy: {amount}", { amount: money(usual[name], market.currency) })),
-    ),
-    field(gettext("Free waiting"), free, gettext("In minutes")),
-  );
-  const isOwn = el("input", {
-    type: "checkbox",
-    checked: Boolean(own),
-    onchange: () => {
-      fields.disabled = !isOwn.checked;
-    },
-  });
-  const read = () => ({
-    kind: usual.kind,
-    waitingFree: `${Math.round(free.value * 60)}s`,
-    ...Object.fromEntries(inputs.map(([name, input]) => [name, minorUnitsOf(input.value)])),
-  });
-  return {
-    element: el(
-      "div",
-      { class: "stack" },
-      el("label", { class: "check" }, isOwn, el("strong", {}, KINDS[usual.kind])),
-      fields,
-    ),
-    read: () => (isOwn.checked ? [read()] : []),
-  };
 }

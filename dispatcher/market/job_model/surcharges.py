@@ -1,0 +1,50 @@
+"""Read from a job what its tariffs charge beyond the trip: zones, parcels, weight and urgency."""
+
+from __future__ import annotations
+
+from math import inf
+
+from dispatcher.core.times import micros
+from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, dropoff_of, point_of, route_of
+from dispatcher.money.tariffs import URGENT, Rates, Shipment, Surcharges, is_urgent, surcharges
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+
+def surcharges_of(
+    job: job_pb.Job, rates: tuple[Rates, Rates], zones: ZoneSet, now_us: int, before: job_pb.Job | None = None
+) -> Surcharges:
+    """Return the surcharges of a job by the ``rates`` of its fare and pay. ``before``: the job without a change."""
+    loads = [stop.loaded for stop in route_of(job) if not stop.first_attempt_id]
+    start, end = (
+        {zone.name for zone in zones.at(*point_of(stop.place.position))} for stop in (job.stops[FIRST], dropoff_of(job))
+    )
+    shipment = Shipment(start, end, sum(load.parcels for load in loads), sum(load.weight_grams for load in loads))
+    earlier = before or job
+    fare, pay = (
+        surcharges(one.extras, one.currency, shipment, urgent=_is_urgent(one.extras, job, now_us, before, price))
+        if one.extras
+        else []
+        for one, price in zip(rates, (earlier.fare, earlier.pay), strict=True)
+    )
+    return fare, pay
+
+
+def _is_urgent(
+    tariff: policy_pb.Tariff, job: job_pb.Job, now_us: int, before: job_pb.Job | None, price: types_pb.Price
+) -> bool:
+    """Return whether a job is urgent. ``price``: its price ``before`` a change.
+
+    The passing of time makes no job urgent. Only an order does, or a change that leaves less time.
+    """
+    left_us = _time_left_us(job, now_us)
+    is_tighter = before is None or left_us < _time_left_us(before, now_us)
+    return is_urgent(tariff, left_us) and (is_tighter or any(line.kind == URGENT for line in price.lines))
+
+
+def _time_left_us(job: job_pb.Job, now_us: int) -> float:
+    """Return the time from the earliest pickup to the deadline of the ordered drop-off, or infinity without one."""
+    dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
+    return micros(dropoff.before) - max(now_us, micros(job.stops[FIRST].after)) if dropoff.HasField("before") else inf

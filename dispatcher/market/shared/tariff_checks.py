@@ -1,0 +1,52 @@
+"""Keep tariffs and zones consistent: a tariff for new jobs names only zones that exist."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.ids import PSEUDONYM
+from dispatcher.market.state.market import MarketState
+from geo.zones.zone_set import ZoneSet
+from gig.v1.policy_pb2 import Policy, Tariff
+
+
+def check_tariff_zones(tariffs: Iterable[Tariff], zones: ZoneSet, field: str) -> None:
+    """Raise InvalidField if one of the tariffs in a ``field`` names an unknown zone."""
+    for path, name in _unknown_zones(tariffs, zones):
+        raise InvalidField(field + path, f"there is no zone {name!r}: publish the zone first", "UNKNOWN_ZONE")
+
+
+def check_policy_zones(policy: Policy, zones: ZoneSet) -> None:
+    """Raise InvalidField if the fares or the pay of a policy name an unknown zone."""
+    check_tariff_zones(policy.fares, zones, "policy.fares")
+    check_tariff_zones(policy.pays, zones, "policy.pays")
+
+
+def check_priced_zones_stay(state: MarketState, zones: ZoneSet) -> None:
+    """Raise InvalidField if new ``zones`` lack one that has a price. Jobs would silently cost something else."""
+    for owner, tariffs in _tariffs_for_new_jobs(state):
+        for _, name in _unknown_zones(tariffs, zones):
+            text = f"{owner} has a price for the zone {name!r}: keep the zone, or remove the price first"
+            raise InvalidField("geojson", text, "ZONE_HAS_PRICE")
+
+
+def _tariffs_for_new_jobs(state: MarketState) -> Iterator[tuple[str, Iterable[Tariff]]]:
+    """Yield the present and the announced tariffs, with the name of their owner."""
+    yield "the policy", [*state.policy.fares, *state.policy.pays]
+    if state.announced is not None:
+        yield "the announced policy", [*state.announced.policy.fares, *state.announced.policy.pays]
+    for client_id, versions in state.client_tariffs.items():
+        if not PSEUDONYM.fullmatch(client_id):
+            profile = state.profiles.get(client_id)
+            yield f"the tariff of {(profile and profile.display_name) or client_id}", versions[-1].fares
+
+
+def _unknown_zones(tariffs: Iterable[Tariff], zones: ZoneSet) -> Iterator[tuple[str, str]]:
+    """Yield the path and the name of each zone that is not among the ``zones``."""
+    known = {"", *(zone.name for zone in zones.zones)}
+    for number, tariff in enumerate(tariffs):
+        for index, row in enumerate(tariff.zone_prices):
+            for field, name in ("from_zone", row.from_zone), ("to_zone", row.to_zone):
+                if name not in known:
+                    yield f"[{number}].zone_prices[{index}].{field}", name

@@ -1,0 +1,135 @@
+"""A tariff prices zones, distance bands, parcels, weight and urgency, each in a line of its own."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain.notice import short_notice
+from dispatcher.languages.reasons import sentence_of
+from dispatcher.market import Market
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.job_pb2 import Job
+from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
+from gig.v1.operations_service_pb2 import SetClientTariffRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
+from gig.v1.policy_pb2 import Policy, Tariff
+from tests.support.kit import HERE, START, Bench, north, spec
+from tests.support.zones import collection, square
+
+DELIVERY = types_pb.JOB_KIND_DELIVERY
+CITY = square(HERE[1] - 1, HERE[0] - 1, 2, name="city")
+ZONES = collection(CITY, square(HERE[1] - 0.1, north(3000)[0], 0.2, name="hills"))
+FARE = Tariff(
+    kind=DELIVERY,
+    base=500,
+    zone_prices=[{"from_zone": "city", "to_zone": "hills", "amount": 300}, {"from_zone": "hills", "amount": 100}],
+    distance_bands=[{"from_metres": 4000, "amount": 250}, {"from_metres": 2000, "amount": 100}],
+    per_parcel=50,
+    included_parcels=2,
+    per_kg=10,
+    included_kg=5,
+    urgent=400,
+    urgent_within={"seconds": 3600},
+)
+PAY = Tariff(kind=DELIVERY, base=300, per_parcel=20, urgent=100, urgent_within={"seconds": 5400})
+
+
+def priced_policy() -> Policy:
+    chosen = policy.load("plain")
+    chosen.fares[1].CopyFrom(FARE)
+    chosen.pays[1].CopyFrom(PAY)
+    return chosen
+
+
+def order(metres: int = 1000, parcels: int = 1, grams: int = 0, minutes: int | None = None) -> dict[str, Any]:
+    """Return the fields of a delivery. ``minutes``: its deadline, from the opening of the market."""
+    deadline = minutes and timestamp(START + minutes * 60 * SECOND)
+    load = {"parcels": parcels, "weight_grams": grams}
+    return {"kind": DELIVERY, "dropoff": north(metres), "load": load, "dropoff_before": deadline}
+
+
+def edited(bench: Bench, fields: dict[str, Any]) -> Job:
+    bench.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", spec=spec(**fields))))
+    bench.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=bench.job().change.change_id)))
+    return bench.job()
+
+
+def test_each_surcharge_is_an_explained_line_and_reaches_the_ledger() -> None:
+    bench = Bench(priced_policy(), ZONES)
+    job = bench.place(**order(4500, 12, 89_001, 60))
+    assert [(sentence_of(line), line.minor_units) for line in job.fare.lines] == [
+        ("base", 500),
+        ("trip of 4 km or more", 250),
+        ("from city to hills", 300),
+        ("parcels: 10 × $0.50, after 2 included", 500),
+        ("85 kg × $0.10/kg, after 5 kg included", 850),
+        ("urgent: due within 1 h", 400),
+    ]
+    bench.online(vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.progress(step)
+    assert (bench.job().money.fare_minor_units, bench.job().money.pay_minor_units) == (2800, 640)
+    assert check_ledger(bench.log)[1] == []
+    assert bench.place("letter", **order(parcels=2, grams=5000)).fare.total.minor_units == 500
+
+
+ORDERS = st.tuples(
+    st.sampled_from([1000, 2500, 4500]), st.integers(1, 12), st.integers(0, 90_000), st.sampled_from([None, 60, 61, 91])
+)
+
+
+@given(st.lists(ORDERS, min_size=2, max_size=3, unique=True), st.booleans())
+def test_an_edited_job_costs_and_pays_the_same_as_a_new_one(orders: list[tuple], is_own: bool) -> None:
+    bench = Bench(None if is_own else priced_policy(), ZONES)
+    if is_own:
+        bench.do(Command(SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE])))
+    bench.place(**order(*orders[0]))
+    bench.market = Market.restore(bench.market.snapshot())
+    for values in orders[1:]:
+        job = edited(bench, order(*values))
+    new = bench.place("new", **order(*orders[-1]))
+    assert (job.fare, job.pay) == (new.fare, new.pay)
+
+
+def test_an_earlier_deadline_makes_a_job_urgent_but_the_passing_of_time_does_not() -> None:
+    bench = Bench(priced_policy(), ZONES)
+    bench.place(**order(minutes=65))
+    bench.wait(600)
+    assert edited(bench, order(parcels=2, minutes=65)).fare.total.minor_units == 500
+    assert edited(bench, order(minutes=66)).fare.total.minor_units == 500
+    assert edited(bench, order(minutes=64)).fare.total.minor_units == 900
+
+
+def test_a_tariff_names_only_zones_that_exist_and_they_stay() -> None:
+    own = Command(SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE]))
+    unknown = r"fares\[\d\].zone_prices\[0\].to_zone.*hills"
+    with pytest.raises(InvalidField, match=unknown):
+        Bench(priced_policy(), collection(CITY))
+    for command in own, Command(SetPolicyRequest(operator_id="olu", policy=priced_policy())):
+        with pytest.raises(InvalidField, match=unknown):
+            Bench(zones=collection(CITY)).do(command)
+        bench = Bench(zones=ZONES)
+        bench.do(command)
+        with pytest.raises(InvalidField, match="has a price for the zone 'hills'"):
+            bench.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(CITY))))
+
+
+def test_the_notice_names_the_surcharges_in_pay_and_no_surge_where_there_is_none() -> None:
+    chosen = priced_policy()
+    chosen.pays[1].CopyFrom(FARE)
+    chosen.ClearField("surge")
+    notice = " ".join(short_notice(chosen))
+    assert "surge" not in notice
+    for text in ("$3.00 (from city to hills)", "$0.50 (each parcel beyond 2)", "$4.00 (urgent: due within 1 h)"):
+        assert text in notice
