@@ -125,10 +125,10 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "job_placed": EventKind(
             _JOB, "job.job_id", "job.client_id", Use.MEASURES | Use.DECISIONS | Use.AUDIT, jobs="job.job_id"
         ),
-        "series_created": EventKind(_SERIES, "series.series_id", "series.client_id", Use.NONE),
-        "series_changed": EventKind(_SERIES, "series.series_id", "series.client_id", Use.NONE),
+        "series_created": EventKind(_SERIES, "series.series_id", "series.client_id", Use.AUDIT),
+        "series_changed": EventKind(_SERIES, "series.series_id", "series.client_id", Use.AUDIT),
         "series_continued": EventKind(_SERIES, "series.series_id", UNNAMED, Use.NONE),
-        "series_ended": EventKind(_SERIES, "series.series_id", "series.client_id", Use.NONE),
+        "series_ended": EventKind(_SERIES, "series.series_id", "series.client_id", Use.AUDIT),
         "job_queued": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES, jobs="job_id"),
         "job_expired": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES, jobs="job_id"),
         "job_cancelled": EventKind(_JOB, "job_id", DERIVED, Use.MEASURES | Use.DECISIONS | _PROGRESS, jobs="job_id"),

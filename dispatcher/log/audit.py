@@ -105,6 +105,14 @@ def _job_placed(_event: events_pb.Event, body: events_pb.JobPlaced) -> Iterator[
         yield Act(job.entered_by, OPERATOR, "entered a job", job.job_id, (job.client_id,))
 
 
+def _series_entered(
+    event: events_pb.Event, body: events_pb.SeriesCreated | events_pb.SeriesChanged | events_pb.SeriesEnded
+) -> Iterator[Act]:
+    if body.entered_by:
+        did = f"{str(event.WhichOneof('body')).removeprefix('series_')} a series"
+        yield Act(body.entered_by, OPERATOR, did, body.series.series_id, (body.series.client_id,))
+
+
 def _person_invited(_event: events_pb.Event, body: events_pb.PersonInvited) -> Iterator[Act]:
     invitation = body.invitation
     did = f"invited as {', '.join(invitation.roles)}: {invitation.device_id}"
@@ -131,6 +139,9 @@ _ACTS: dict[str, Callable[[events_pb.Event, Any], Iterator[Act]]] = complete(
         "operator_acted": _operator_acted,
         "profile_set": _profile_set,
         "job_placed": _job_placed,
+        "series_created": _series_entered,
+        "series_changed": _series_entered,
+        "series_ended": _series_entered,
         "person_invited": _person_invited,
         "signed_out": _signed_out,
     },

@@ -11,7 +11,6 @@ from dispatcher.explain.timeline.jobs import answer, because, payments
 from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
-from gig.v1 import series_pb2 as series_pb
 
 # --- Reservations
 
@@ -80,13 +79,13 @@ def postponed(body: pb.SchedulingPostponed, words: Narrator) -> str:
 
 
 def created(body: pb.SeriesCreated, words: Narrator) -> str:
-    return _about(body.series, N_("{client} created a series of jobs: {rule} in the time zone {zone}."), words)
+    return _about(body, N_("{client} created a series of jobs: {rule} in the time zone {zone}."), words)
 
 
 def changed(body: pb.SeriesChanged, words: Narrator) -> str:
     if day := body.skipped_date:
-        return words.gettext("{client} skipped the jobs on {date}.", client=body.series.client_id, date=day)
-    return _about(body.series, N_("{client} changed the series: {rule} in the time zone {zone}."), words)
+        return _about(body, N_("{client} skipped the jobs on {date}."), words, day)
+    return _about(body, N_("{client} changed the series: {rule} in the time zone {zone}."), words)
 
 
 def continued(body: pb.SeriesContinued, words: Narrator) -> str:
@@ -97,9 +96,14 @@ def continued(body: pb.SeriesContinued, words: Narrator) -> str:
 
 
 def series_ended(body: pb.SeriesEnded, words: Narrator) -> str:
-    return _about(body.series, N_("{client} ended the series."), words)
+    return _about(body, N_("{client} ended the series."), words)
 
 
-def _about(series: series_pb.JobSeries, message: str, words: Narrator) -> str:
-    recurrence = series.recurrence
-    return words.gettext(message, client=series.client_id, rule=recurrence.rule, zone=recurrence.time_zone)
+def _about(
+    body: pb.SeriesCreated | pb.SeriesChanged | pb.SeriesEnded, message: str, words: Narrator, day: str = ""
+) -> str:
+    client_id, recurrence = body.series.client_id, body.series.recurrence
+    return joined(
+        words.gettext(message, client=client_id, rule=recurrence.rule, zone=recurrence.time_zone, date=day),
+        body.entered_by and words.gettext("The order was entered by {operator}.", operator=body.entered_by),
+    )

@@ -168,6 +168,11 @@ def series_of(market: Market, client_id: str) -> list[series_pb.JobSeries]:
     return market.state.series.of_client(client_id)
 
 
+def newest_series(market: Market, count: int) -> list[series_pb.JobSeries]:
+    """Return the newest series of all clients, the oldest of them first."""
+    return list(market.state.series.by_id.values())[-count:]
+
+
 # --- Problems for the operator
 
 

@@ -55,7 +55,7 @@ def create(state: MarketState, request: CreateSeriesRequest, context: Context) -
     )
     series.recurrence.time_zone = series.recurrence.time_zone or state.time_zone.key
     _plan(state, _checked_agenda(series, now_us, now_us, "must not be in the past"), now_us)
-    context.add(series_created=events_pb.SeriesCreated(series=series))
+    context.add(series_created=events_pb.SeriesCreated(series=series, entered_by=_operator(series, context)))
     return context.item_id
 
 
@@ -78,7 +78,7 @@ def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -
     _skip(agenda, () if is_same else old.skipped_dates, now_us)
     agenda.reopen(now_us, has_other_places=_positions(before.spec) != _positions(series.spec))
     _plan(state, agenda, now_us)
-    context.add(series_changed=events_pb.SeriesChanged(series=series))
+    context.add(series_changed=events_pb.SeriesChanged(series=series, entered_by=_operator(series, context)))
     return request.series_id
 
 
@@ -94,7 +94,11 @@ def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Conte
         raise WrongState("NOTHING_TO_SKIP", text, series_id=series.series_id)
     _skip(agenda, [request.date], context.now_us)
     set_next(series, agenda.next_times(), context.now_us)
-    context.add(series_changed=events_pb.SeriesChanged(series=series, skipped_date=request.date))
+    context.add(
+        series_changed=events_pb.SeriesChanged(
+            series=series, skipped_date=request.date, entered_by=_operator(series, context)
+        )
+    )
     return request.series_id
 
 
@@ -103,7 +107,7 @@ def end(state: MarketState, request: EndSeriesRequest, context: Context) -> str:
     """End a series. Jobs that are already placed stay."""
     series = copied(_active_series(state, request.series_id, request.client_id))
     set_next(series, (), context.now_us)
-    context.add(series_ended=events_pb.SeriesEnded(series=series))
+    context.add(series_ended=events_pb.SeriesEnded(series=series, entered_by=_operator(series, context)))
     return request.series_id
 
 
@@ -113,6 +117,11 @@ def set_next(series: series_pb.JobSeries, next_us: Sequence[int], now_us: int) -
     series.next_times.extend(map(timestamp, next_us))
     if not next_us:
         series.end_time.CopyFrom(timestamp(now_us))
+
+
+def _operator(series: series_pb.JobSeries, context: Context) -> str:
+    """Return the caller, unless it is the client of the series."""
+    return "" if context.caller_id == series.client_id else context.caller_id
 
 
 def _active_series(state: MarketState, series_id: str, client_id: str) -> series_pb.JobSeries:

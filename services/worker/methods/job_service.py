@@ -10,6 +10,7 @@ from typing import Any
 from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.privacy import holds, states_shown_as
+from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups, proof_files
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
@@ -29,6 +30,7 @@ from services.spreadsheets.reader import OrderReader
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.addresses import Addresses
 from services.worker.methods.imports import Import
+from services.worker.methods.language import language_of
 from services.worker.methods.tracking import secret_of
 from services.worker.methods.writes import write
 from services.worker.streams.watches import CourierViews, JobWatches
@@ -45,6 +47,9 @@ SUPPLY = (
     (1, job_service_pb.COURIER_SUPPLY_FEW),
     (0, job_service_pb.COURIER_SUPPLY_NONE),
 )
+
+# How many series an operator gets who names no client.
+LISTED_SERIES = 500
 
 
 class AvailabilityByArea:
@@ -129,6 +134,7 @@ class JobService:
         rule = queries.policy(market).jobs.nobody_there
         if rule.follow_up and job.kind == types_pb.JOB_KIND_DELIVERY:
             quote.nobody_there.CopyFrom(rule)
+        write_sentences(quote.fare, await language_of(call))
         return job_service_pb.QuoteJobResponse(quote=quote)
 
     async def import_jobs(self, call: Call[job_service_pb.ImportJobsRequest]) -> job_service_pb.ImportJobsResponse:
@@ -138,11 +144,17 @@ class JobService:
     async def list_series(self, call: Call[series_pb.ListSeriesRequest]) -> series_pb.ListSeriesResponse:
         client_id = call.request.client_id
         return await self._served.read(
-            lambda market: series_pb.ListSeriesResponse(series=queries.series_of(market, client_id))
+            lambda market: series_pb.ListSeriesResponse(
+                series=queries.series_of(market, client_id)
+                if client_id
+                else queries.newest_series(market, LISTED_SERIES)
+            )
         )
 
     async def quote_change(self, call: Call[job_service_pb.QuoteChangeRequest]) -> job_service_pb.QuoteChangeResponse:
-        return job_service_pb.QuoteChangeResponse(change=(await self._job_after(call)).change)
+        response = job_service_pb.QuoteChangeResponse(change=(await self._job_after(call)).change)
+        write_sentences(response.change.after.fare, await language_of(call))
+        return response
 
     async def get_job(self, call: Call[job_service_pb.GetJobRequest]) -> job_service_pb.GetJobResponse:
         return job_service_pb.GetJobResponse(job=await self._job_with_courier(call))

@@ -23,6 +23,7 @@ from gig.v1.operations_service_pb2 import SetClientTariffRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
 from gig.v1.policy_pb2 import Policy, Tariff
 from tests.support.kit import HERE, START, Bench, north, spec
+from tests.support.market.scheduling import at, created, jobs
 from tests.support.zones import collection, square
 
 DELIVERY = types_pb.JOB_KIND_DELIVERY
@@ -82,6 +83,25 @@ def test_each_surcharge_is_an_explained_line_and_reaches_the_ledger() -> None:
     assert (bench.job().money.fare_minor_units, bench.job().money.pay_minor_units) == (2800, 640)
     assert check_ledger(bench.log)[1] == []
     assert bench.place("letter", **order(parcels=2, grams=5000)).fare.total.minor_units == 500
+
+
+def test_a_return_keeps_the_surcharges_and_charges_none_twice() -> None:
+    bench = Bench(priced_policy(), ZONES)
+    bench.online(vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    lines = list(bench.place(**order(4500, 12, 90_000, 60)).fare.lines)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    for step in ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF"):
+        bench.progress(step)
+    bench.progress("FAILED", nobody_there=True)
+    assert (len(bench.job().stops), list(bench.job().fare.lines)) == (3, lines)
+
+
+def test_the_job_of_a_series_is_urgent_by_its_own_window() -> None:
+    fields = order(parcels=4) | {"dropoff_before": timestamp(at("2023-11-15T08:30"))}
+    bench = created("FREQ=DAILY", "2023-11-15T07:45", Bench(priced_policy(), ZONES), **fields)
+    bench.wait(1)
+    assert [job.fare.total.minor_units for job in jobs(bench)] == [500 + 2 * 50 + 400]
 
 
 ORDERS = st.tuples(

@@ -246,7 +246,7 @@ async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer
         ("courier-1", "PayService/GetStatement", '{"startTime": "0001-01-01T00:00:00Z"}', 400, "start_time"),
         ("courier-1", "PayService/GetStatement", '{"period": {"timeZone": "a\\u0000"}}', 400, "period.time_zone"),
         ("nobody", "TransparencyService/GetMyMeasures", '{"courierId": "nobody"}', 404, "nobody"),
-        ("courier-1", "JobService/CreateSeries", "{}", 404, ""),
+        ("courier-1", "JobService/GetAvailability", "{}", 404, ""),
     ],
 )
 async def test_calls_of_the_page_are_validated_like_all_others(

@@ -7,6 +7,7 @@ import json
 import urllib.request
 from collections import defaultdict
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import grpc
@@ -28,6 +29,7 @@ from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
 from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.people_service_pb2_grpc import PeopleServiceStub
+from gig.v1.series_pb2 import CreateSeriesRequest
 from services.calls.access import PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
@@ -246,6 +248,18 @@ async def edit_request(path: str, reader: str, job_id: str, jobs: Any) -> Messag
     return ChangeJobRequest(**about, change_id=quoted.change.change_id)
 
 
+async def series_request(path: str, reader: str, jobs: Any) -> Message:
+    """Return a request about a new series, whose first job is days ahead."""
+    first, about = datetime.now(UTC) + timedelta(days=5), {"client_id": "audited-shop"}
+    order = {"spec": spec((-61, 0), (-61.01, 0), pickup_after=first), "recurrence": {"rule": "FREQ=DAILY"}}
+    creation = CreateSeriesRequest(request_id=f"series-{reader}", **about, **order)
+    series = (await jobs.CreateSeries(creation, metadata=caller("client", "audited-shop"))).series
+    day = f"{first + timedelta(days=2):%F}"
+    fields = about | order | {"request_id": f"audit-{reader}", "series_id": series.series_id, "date": day}
+    kind = METHODS[path].input_type
+    return GetMessageClass(kind)(**{name: fields[name] for name in kind.fields_by_name})
+
+
 async def request_for(
     path: str, role: str, reader: str, dealings: dict[str, str], oversight: Any, jobs: Any
 ) -> tuple[Message, set[str]]:
@@ -255,7 +269,6 @@ async def request_for(
     found = {
         "JobService/ListJobs": {"client_id": "audited-ann"},
         "JobService/SearchAddresses": {"client_id": "audited-cy", "text": "Eva"},
-        "JobService/ListSeries": {"client_id": "audited-ann"},
         "OperationsService/GetClientLimits": {"client_id": "audited-ann"},
         "OperationsService/GetClientTariff": {"client_id": "audited-ann"},
         "JobService/GetProof": {"job_id": dealings["seen"]},
@@ -294,6 +307,8 @@ async def request_for(
         return order, {"audited-shop"}
     if path in ("JobService/QuoteChange", "JobService/ChangeJob"):
         return await edit_request(path, reader, dealings["job"], jobs), {"audited-ann"}
+    if "Series" in path:
+        return await series_request(path, reader, jobs), {"audited-shop"}
     if path == "JobService/ImportJobs":
         return type(request)(request_id=f"audit-{reader}", client_id="audited-shop", content=b"to\nx"), {"audited-shop"}
     if path.startswith("WebhookService/"):
@@ -385,6 +400,8 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(
         ):
             if path == "JobService/ChangeJob":  # a quote holds only once
                 request = await edit_request(path, f"{reader}-page", dealings["job"], jobs)
+            if path in ("JobService/SkipSeriesDate", "JobService/EndSeries"):  # possible only once
+                request = await series_request(path, f"{reader}-page", jobs)
             body, asked = MessageToJson(request).encode(), f"api/{path}"
             await asyncio.to_thread(first_line, server, asked, role, f"{reader}-page", body)
             expected[f"{reader}-page"] = (path, about)

@@ -16,6 +16,7 @@ import { editZones } from "/assets/desk/zones/editor.js";
 import { showMonth } from "/assets/month/month.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
+import { seriesButton } from "/assets/orders/series.js";
 import { feed } from "/assets/shared/calls.js";
 import { $, badge, button, onThemeChange } from "/assets/shared/elements.js";
 import { clockTime, number, useTimeZone } from "/assets/shared/formats.js";
@@ -113,6 +114,7 @@ function startDispatching() {
   $("order-buttons").append(
     button(gettext("New order"), newOrder, { icon: "add", class: "primary" }),
     button(gettext("Import"), () => openImport({ onImported: refreshBoard }), { icon: "upload" }),
+    seriesButton("", refreshBoard),
   );
   startSearch();
   startJobList();

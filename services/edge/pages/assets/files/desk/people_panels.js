@@ -11,6 +11,7 @@ import { personButtons } from "/assets/desk/people.js";
 import { openTariff } from "/assets/month/tariff.js";
 import { openTimesheet } from "/assets/month/wages.js";
 import { openOrderForm } from "/assets/orders/form.js";
+import { seriesButton } from "/assets/orders/series.js";
 import { ACCOUNTS } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { openCapacity } from "/assets/shared/capacity.js";
@@ -156,6 +157,7 @@ export async function clientPanel(clientId) {
   });
   const more = [
     button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: showChanges }), { class: "small" }),
+    seriesButton(clientId, showChanges, { class: "small" }),
     button(gettext("Own prices"), () => openTariff(clientId), { class: "small" }),
   ];
   return {

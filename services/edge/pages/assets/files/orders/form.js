@@ -12,6 +12,7 @@ import {
   suggestDetails,
   violationsOf,
 } from "/assets/orders/fields.js";
+import { Repeat } from "/assets/orders/repeat.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
 import {
   attempting,
@@ -40,7 +41,7 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
-import { AMOUNT, market, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
+import { AMOUNT, market, minorUnitsOf, money, moneyOf } from "/assets/shared/money.js";
 import { dropoffOf, stopName } from "/assets/shared/stops.js";
 
 const MOST_STOPS = 8;
@@ -49,13 +50,13 @@ const TIMES = ["pickupAfter", "pickupBefore", "dropoffAfter", "dropoffBefore"];
 
 /**
  * Open the form. ``clientId``: the client, whom an operator can also choose in it. ``onPlaced(job)``: runs for each
- * placed job. ``like``: a job to order again.
+ * placed job, and without one for a series. ``like``: a job to order again.
  */
 export async function openOrderForm({ clientId = "", onPlaced = () => {}, like = null } = {}) {
   try {
     await new OrderForm(await loadMarket(), clientId, (job) => {
       onPlaced(job);
-      showPlaced(job, () => openOrderForm({ clientId, onPlaced }));
+      if (job) showPlaced(job, () => openOrderForm({ clientId, onPlaced }));
     }).open(like && orderOf(like, true));
   } catch (problem) {
     toast(problem.message);
@@ -74,6 +75,12 @@ export async function openEditForm(jobId, onChanged) {
   } catch (problem) {
     toast(problem.message);
   }
+}
+
+/** Open the form with a series of jobs. ``onChanged()``: runs once it is changed. */
+export async function openSeriesForm(series, onChanged) {
+  const form = new OrderForm(await loadMarket(), series.clientId, onChanged, null, series);
+  await form.open({ content: {}, stops: [], ...series.spec });
 }
 
 /** Create a field with the tracking link of a job, which appears once it is loaded. */
@@ -139,13 +146,15 @@ class OrderForm {
   #order = {};
   #day = "";
 
-  /** ``edit``: a JobEdit, if the form changes a job. */
-  constructor(policy, clientId, placed, edit = null) {
+  /** ``edit``: a JobEdit, if the form changes a job. ``series``: the series that it changes. */
+  constructor(policy, clientId, placed, edit = null, series = null) {
     const input = (attributes) => el("input", attributes);
     const time = () => input({ type: "time" });
     const changed = () => this.#changed();
     this.placed = placed;
     this.edit = edit;
+    this.repeat = new Repeat(series, changed);
+    this.submit = el("button", { class: "primary" });
     edit?.waive.addEventListener("change", changed);
     this.client = new ClientField(clientId, () => this.#clientChanged());
     [this.kind, this.kindField] = kindChoice(policy);
@@ -182,6 +191,7 @@ class OrderForm {
       gettext("Remember as the usual pickup"),
     );
     this.price = el("div", { class: "price", role: "status" });
+    this.lines = el("p", { class: "quiet price-lines" });
     this.error = errorLine();
     this.hint = el("p", { class: "quiet" });
     this.canvas = el("div", { class: "map" });
@@ -219,7 +229,12 @@ class OrderForm {
     return el(
       "div",
       { class: "stack entries" },
-      el("div", { class: "who", hidden: Boolean(this.edit) }, this.client.element, this.kindField),
+      el(
+        "div",
+        { class: "who", hidden: Boolean(this.edit ?? this.repeat.series) },
+        this.client.element,
+        this.kindField,
+      ),
       this.pickup.element,
       this.dropoff.element,
       el("div", {}, this.addStop),
@@ -227,6 +242,7 @@ class OrderForm {
       field(gettext("Notes for the courier"), inputs.instructions),
       this.goods,
       times,
+      !this.edit && this.repeat.element,
       extras,
     );
   }
@@ -246,7 +262,7 @@ class OrderForm {
       ...order,
       ...order.content[contactAt(order.kind)],
       ...Object.fromEntries(TIMES.map((name) => [name, clockOf(order[name])])),
-      day: this.#day,
+      day: this.repeat.series ? this.repeat.firstDay : this.#day,
       amount: order.kind === DELIVERY ? load.parcels : load.persons,
       weight: load.weightGrams / 1000,
       collectMinorUnits: cash && typedAmount(cash),
@@ -260,20 +276,16 @@ class OrderForm {
 
   /** ``order``: a JobSpec to begin with. */
   async open(order) {
-    const submit = el(
-      "button",
-      { class: "primary" },
-      this.edit ? gettext("Save the changes") : gettext("Place the order"),
-    );
+    const { submit } = this;
     const form = el(
       "form",
       { class: "order", novalidate: true, onsubmit: attempting(this.error, () => this.#place()) },
       this.#entries(),
-      el("div", { class: "where" }, this.canvas, this.hint, this.edit?.element),
+      el("div", { class: "where" }, this.canvas, this.hint, this.lines, this.edit?.element),
       el("div", { class: "last" }, this.error, this.price, submit),
     );
     const title = this.edit ? gettext("Edit job #{number}", this.edit.job) : gettext("New order");
-    this.#dialog = openDialog(title, form, "wide");
+    this.#dialog = openDialog(this.repeat.series ? gettext("Edit the recurring order") : title, form, "wide");
     if (order) {
       this.#fill(order);
       this.#aimed = this.dropoff;
@@ -401,6 +413,9 @@ class OrderForm {
   #changed(fit = true) {
     const isDelivery = this.kind.value === DELIVERY;
     const usual = this.client.profile?.place;
+    const once = this.edit ? gettext("Save the changes") : gettext("Place the order");
+    const label = this.repeat.isOn ? gettext("Save the recurring order") : once;
+    if (this.submit.textContent !== label) this.submit.textContent = label; // a new text node would swallow a click
     this.goods.hidden = this.atDoor.hidden = !isDelivery;
     this.inputs.amount.labels[0].textContent = isDelivery ? gettext("Parcels") : gettext("Persons");
     this.addStop.hidden = this.#stops.length >= MOST_STOPS + 2;
@@ -416,6 +431,7 @@ class OrderForm {
     this.asked = request;
     clearTimeout(this.#timer);
     this.#showProblems([]);
+    this.lines.textContent = "";
     this.price.replaceChildren(
       el(
         "span",
@@ -442,7 +458,8 @@ class OrderForm {
     } catch (problem) {
       if (request === this.asked) {
         this.price.replaceChildren();
-        this.#showProblems(this.#refused(problem));
+        // A series can begin later than a quote can. Saving it checks its first job.
+        if (!this.repeat.isOn) this.#showProblems(this.#refused(problem));
       }
     }
   }
@@ -450,6 +467,9 @@ class OrderForm {
   #showPrice(quote) {
     const arrival = quote.arrival && gettext("arrives about {time}", { time: shortTime(quote.arrival.medianTime) });
     const price = moneyOf(quote.fare.total);
+    this.lines.textContent = quote.fare.lines
+      .map(({ rule, minorUnits }) => `${money(minorUnits, market.currency)} (${rule})`)
+      .join(" + ");
     this.#priced = `${price} ${quote.notes ?? ""}`;
     this.price.replaceChildren(
       el("strong", {}, price),
@@ -535,10 +555,14 @@ class OrderForm {
       ...this.#stops.map(
         ({ place, input }) => !place && [input, gettext("Choose an address from the list, or click the map.")],
       ),
+      this.repeat.isOn &&
+        !inputs.pickupAfter.value &&
+        !inputs.dropoffAfter.value && [inputs.pickupAfter, gettext("Enter the time of day that repeats.")],
       isLater &&
+        !this.repeat.isOn &&
         !inputs.pickupAfter.value &&
         !inputs.dropoffAfter.value && [inputs.pickupAfter, sentenceOf("NO_START")],
-      ...[this.client.phone, ...Object.values(inputs)].map(
+      ...[this.client.phone, this.repeat.until, ...Object.values(inputs)].map(
         (input) =>
           !input.validity.valid && !input.closest("[hidden]") && [input, input.title || input.validationMessage],
       ),
@@ -581,7 +605,7 @@ class OrderForm {
   async #place() {
     let problems = this.#problems();
     try {
-      if (!problems.length) await this.#placeAtShownPrice();
+      if (!problems.length) await (this.repeat.isOn ? this.#saveSeries() : this.#placeAtShownPrice());
     } catch (problem) {
       if (problem.status < 500) this.#placing = null; // otherwise the job may exist
       problems = this.#refused(problem);
@@ -589,6 +613,18 @@ class OrderForm {
     if (!this.#dialog.open) return;
     this.#showProblems(problems);
     problems[0]?.[0]?.focus();
+  }
+
+  #saveClient() {
+    return this.client.save(this.remember.checked && !this.rememberLine.hidden ? this.pickup.place : undefined);
+  }
+
+  async #saveSeries() {
+    await this.#saveClient();
+    await this.repeat.save(this.#request(true));
+    this.#dialog.close();
+    toast(gettext("The recurring order is saved."));
+    this.placed();
   }
 
   async #placeAtShownPrice() {
@@ -608,7 +644,7 @@ class OrderForm {
             : gettext("The price is {price}. Place the order to accept it.", { price }),
         );
     }
-    await this.client.save(this.remember.checked && !this.rememberLine.hidden ? this.pickup.place : undefined);
+    await this.#saveClient();
     const { quote, requestId: id } = this.#placing;
     const { job } = await (this.edit?.accept(quote, id) ??
       ask("JobService/PlaceJob", { requestId: id, clientId: request.clientId, quoteId: quote.quoteId }));

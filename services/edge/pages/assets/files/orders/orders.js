@@ -4,6 +4,7 @@ import { DELIVERY } from "/assets/orders/fields.js";
 import { openEditForm, openOrderForm, trackingField } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
 import { programSection } from "/assets/orders/program.js";
+import { seriesButton } from "/assets/orders/series.js";
 import { ask, feed, loadMarket, requestId } from "/assets/shared/calls.js";
 import {
   $,
@@ -266,6 +267,7 @@ function confirmCancel({ jobId, number, state, reservation }) {
 $("order-tools").prepend(
   button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: load }), { class: "primary", icon: "add" }),
   button(gettext("Import"), () => openImport({ clientId, onImported: load }), { icon: "upload" }),
+  seriesButton(clientId, load),
 );
 $("main").append(programSection(clientId));
 $("search").addEventListener("input", show);

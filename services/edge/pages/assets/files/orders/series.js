@@ -1,0 +1,192 @@
+// The list of recurring orders, for a client or an operator: skip a day, change one or end it.
+import { openSeriesForm } from "/assets/orders/form.js";
+import { cancelledDates, dateName, ruleText } from "/assets/orders/repeat.js";
+import { ask, requestId } from "/assets/shared/calls.js";
+import { attempting, badge, button, el, errorLine, openDialog, showItems } from "/assets/shared/elements.js";
+import { epoch, moment, placeName, shortTime } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+import { market } from "/assets/shared/money.js";
+import { viewerId } from "/assets/shared/session.js";
+
+const MISSED_SHOWN_S = 7 * 86_400;
+
+const call = (method, { clientId, seriesId }, more) =>
+  ask(method, { requestId: requestId(), clientId, seriesId, ...more });
+/** The date of a time in the zone of a series. Swedish writes dates as the server does. */
+const dateOf = ({ recurrence: { timeZone } }, time) => new Date(time).toLocaleDateString("sv", { timeZone });
+const placedOf = ({ used = [] }) =>
+  used.filter(({ outcome, pickupTime }) => outcome === "PICKUP_OUTCOME_PLACED" && epoch(pickupTime) > market.time);
+
+/** Cancel a job. An operator does so in the client's name, with the client's fee. */
+async function cancel({ clientId, jobId }) {
+  if (clientId === viewerId()) return await call("JobService/CancelJob", { clientId }, { jobId });
+  const { results } = await ask("OperationsService/Intervene", {
+    requestId: requestId(),
+    operatorId: viewerId(),
+    reason: gettext("The client asked for it"),
+    kind: "INTERVENTION_KIND_CANCEL_JOB",
+    fault: "FAULT_CLIENT",
+    jobIds: [jobId],
+  });
+  if (results[0].error) throw new Error(results[0].error);
+}
+
+/** Ask a question about placed ``pickups``, and resolve to the chosen one of the ``answers``, if any. */
+async function choose(title, pickups, answers) {
+  const found = await Promise.all(pickups.map(({ jobId }) => ask("JobService/GetJob", { jobId })));
+  const about = ({ job }) =>
+    el(
+      "p",
+      {},
+      gettext("Job #{number} for {time} is already placed.", {
+        number: job.number,
+        time: shortTime(job.stops[0].after),
+      }),
+      " ",
+      job.assignTime || job.reservation
+        ? gettext("A courier has accepted the job, so a fee may apply.")
+        : gettext("Cancelling it is free while no courier has accepted it."),
+    );
+  const buttons = el(
+    "div",
+    { class: "buttons end" },
+    button(gettext("Back"), () => dialog.close(), { autofocus: true }),
+    ...Object.entries(answers).map(([name, text]) => button(text, () => dialog.close(name), { class: "danger" })),
+  );
+  const dialog = openDialog(title, [...found.map(about), buttons], "narrow");
+  return await new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue)));
+}
+
+async function skip(series, date) {
+  const placed = placedOf(series).filter((one) => one.date === date);
+  const title = gettext("Skip {date}?", { date: dateName(date) });
+  if (placed.length && !(await choose(title, placed, { cancel: gettext("Cancel the job") }))) return;
+  for (const { jobId } of placed) await cancel({ ...series, jobId });
+  if (!placed.length || series.nextTimes?.some((time) => dateOf(series, time) === date))
+    await call("JobService/SkipSeriesDate", series, { date });
+}
+
+function restore(series, date) {
+  const { spec, recurrence } = series;
+  const skippedDates = recurrence.skippedDates.filter((one) => one !== date);
+  return call("JobService/ChangeSeries", series, { spec, recurrence: { ...recurrence, skippedDates } });
+}
+
+async function end(series) {
+  const placed = placedOf(series);
+  const answers = placed.length
+    ? { keep: gettext("End, and keep placed jobs"), cancel: gettext("End, and cancel placed jobs") }
+    : { keep: gettext("End it") };
+  const answer = await choose(gettext("End this recurring order?"), placed, answers);
+  if (answer) await call("JobService/EndSeries", series);
+  if (answer === "cancel") for (const { jobId } of placed) await cancel({ ...series, jobId });
+}
+
+/** Create a row for each of the next dates. ``act(work)``: returns the handler of a button. */
+function dateRows(series, act) {
+  const dates = new Map([
+    ...(series.recurrence.skippedDates ?? []).map((date) => [
+      date,
+      [badge(gettext("skipped")), !series.endTime && restore],
+    ]),
+    ...cancelledDates(series).map((date) => [date, [badge(gettext("skipped"))]]),
+    ...(series.nextTimes ?? []).map((time) => [dateOf(series, time), [null, skip]]),
+    ...placedOf(series).map(({ date }) => [date, [badge(gettext("job placed"), "info"), skip]]),
+  ]);
+  const row = (date) => {
+    const [label, work] = dates.get(date);
+    const text = work === skip ? gettext("Skip") : gettext("Restore");
+    const attributes = { class: "small", "aria-label": `${text}: ${dateName(date)}` };
+    return el(
+      "li",
+      {},
+      dateName(date),
+      label,
+      work &&
+        button(
+          text,
+          act((now) => work(now, date)),
+          attributes,
+        ),
+    );
+  };
+  return [...dates.keys()]
+    .filter((date) => date >= dateOf(series, market.time * 1000))
+    .sort()
+    .map(row);
+}
+
+function card(series, act, reload) {
+  const { spec, recurrence, clientName, missed = [] } = series;
+  const about = [clientName, spec.reference, moment(epoch(spec.pickupAfter), false), ruleText(recurrence.rule)];
+  const warning = ({ pickupTime, reason }) =>
+    epoch(pickupTime) > market.time - MISSED_SHOWN_S &&
+    el("p", { class: "notice warn" }, gettext("No job for {time}: {reason}", { time: shortTime(pickupTime), reason }));
+  const other = el("input", { type: "date", required: true, "aria-label": gettext("Another day") });
+  const actions = el(
+    "div",
+    { class: "buttons" },
+    el(
+      "form",
+      { onsubmit: act((now) => skip(now, other.value)) },
+      el("div", { class: "buttons" }, other, el("button", {}, gettext("Skip this day"))),
+    ),
+    button(
+      gettext("Edit"),
+      act((now) => openSeriesForm(now, reload)),
+    ),
+    button(gettext("End it"), act(end), { class: "danger" }),
+  );
+  return el(
+    "section",
+    { class: "series stack" },
+    el("h3", {}, `${placeName(spec.pickup)} → ${placeName(spec.dropoff)}`),
+    el("p", { class: "quiet" }, about.filter(Boolean).join(" · ")),
+    ...missed.map(warning),
+    el("ul", {}, ...dateRows(series, act)),
+    !series.endTime && actions,
+  );
+}
+
+function openSeries(clientId, onChanged) {
+  const [list, error, names] = [el("div", { class: "stack" }), errorLine(), new Map()];
+  const none = el(
+    "p",
+    { hidden: true },
+    gettext("No recurring orders. To create one, choose “Repeat” in a new order."),
+  );
+  const seriesOf = async (id) => (await ask("JobService/ListSeries", { clientId: id })).series ?? [];
+  // The market may have placed a job since the list was loaded.
+  const actionOf = (shown) => (work) =>
+    attempting(error, async () => {
+      try {
+        await work((await seriesOf(shown.clientId)).find(({ seriesId }) => seriesId === shown.seriesId) ?? shown);
+      } catch (problem) {
+        list.parentElement.scrollTo(0, 0);
+        throw problem;
+      } finally {
+        onChanged();
+        await load();
+      }
+    });
+  const load = async () => {
+    const all = (await seriesOf(clientId)).filter((one) => !one.endTime || placedOf(one).length);
+    for (const { clientId: personId } of clientId ? [] : all)
+      if (!names.has(personId))
+        names.set(personId, (await ask("PeopleService/GetProfile", { personId })).profile?.displayName || personId);
+    const named = all.map((one) => ({ ...one, clientName: names.get(one.clientId) }));
+    showItems(
+      list,
+      named,
+      ({ seriesId }) => seriesId,
+      (one) => card(one, actionOf(one), attempting(error, load)),
+    );
+    none.hidden = all.length > 0;
+  };
+  openDialog(gettext("Recurring orders"), [error, none, list]);
+  attempting(error, load)();
+}
+
+/** Create the button that opens the list. ``clientId``: empty for all clients. ``onChanged()``: jobs may have changed. */
+export const seriesButton = (clientId, onChanged, attributes = { icon: "clock" }) =>
+  button(gettext("Recurring orders"), () => openSeries(clientId, onChanged), attributes);

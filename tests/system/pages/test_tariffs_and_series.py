@@ -1,0 +1,130 @@
+"""The desk edits the tariff of a market without surge. Shops and the desk manage recurring orders."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from playwright.async_api import Browser, Page, expect
+
+from gig.v1 import job_pb2 as job_pb
+from gig.v1.series_pb2 import ListSeriesRequest
+from load_tests.load.processes.server import UNLIMITED, ServerProcess, running_server
+from services.client import AsyncOperatorClient, AsyncRiderClient, NotAllowed, delivery, place
+from tests.support.browser import check_accessible
+from tests.support.zones import collection, square
+from tests.system.pages.conftest import PATIENCE, VIEWPORT
+
+POLICY = 'extends = "plain"\nname = "calm"\ntime_zone = "UTC"\nremove = ["surge"]\n'
+ORDER = delivery(place(0.99, 1.5, "Bakery"), place(1.01, 1.5, "12 Mill Lane"))
+
+
+@pytest.fixture(scope="module")
+async def calm(tmp_path_factory) -> AsyncIterator[ServerProcess]:
+    folder = tmp_path_factory.mktemp("calm")
+    policy, zones = folder / "policy.toml", folder / "zones.geojson"
+    policy.write_text(POLICY, "utf-8")
+    zones.write_text(collection(square(0, 0, 2, name="city"), square(1, 1, 1, name="hills")), "utf-8")
+    async with running_server(*UNLIMITED, "--policy", str(policy), "--zones", str(zones)) as server:
+        yield server
+
+
+@pytest.fixture
+async def window(browser: Browser) -> AsyncIterator[Page]:
+    async with await browser.new_context(viewport=VIEWPORT) as context:
+        context.set_default_timeout(PATIENCE)
+        await context.route("**/maplibre-gl.js", lambda route: route.abort())
+        page, faults = await context.new_page(), []
+        page.on("pageerror", lambda fault: faults.append(str(fault)))
+        yield page
+        assert not faults
+
+
+async def sign_in(page: Page, server: ServerProcess, role: str, person_id: str) -> None:
+    async with AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as operator:
+        await page.goto((await operator.invite(person_id, [role])).link)
+
+
+async def press(page: Page, name: str) -> None:
+    await page.get_by_role("button", name=name, exact=True).last.click()
+
+
+async def test_the_desk_edits_fares_with_examples_and_offers_no_surge(window: Page, calm: ServerProcess) -> None:
+    await sign_in(window, calm, "operator", "dora")
+    await window.get_by_role("link", name="Policy").click()
+    await expect(window.locator("option:enabled", has_text="surge")).to_have_count(0)
+    await press(window, "Edit fares")
+    editor = window.get_by_role("group", name="Deliveries")
+    await editor.get_by_label("Per extra parcel").fill("0,50")
+    await press(window, "Add a distance band")
+    await editor.get_by_label("From km").fill("1.5")
+    await editor.get_by_label("Adds").fill("2")
+    await press(window, "Add a price by zone")
+    await editor.get_by_label("To zone").select_option("hills")
+    await editor.get_by_label("Adds").last.fill("3")
+    await expect(editor.get_by_role("row", name="12 × $0.50")).to_contain_text("$6.00")
+    await expect(editor.get_by_role("row", name="from anywhere to hills")).to_contain_text("$3.00")
+    await check_accessible(window)
+    await press(window, "Save")
+    await expect(window.locator("#toast")).to_contain_text("Published")
+    async with AsyncRiderClient(calm.target, "ann", calm.wallet.token("client", "ann")) as shop:
+        lines = {line.rule: line.minor_units for line in (await shop.place(ORDER)).fare.lines}
+    assert (lines["from anywhere to hills"], lines["trip of 1.5 km or more"]) == (300, 200)
+
+
+@pytest.mark.parametrize("role", ["client", "operator"])
+async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm: ServerProcess, role: str) -> None:
+    name, first = f"shop-{role}", datetime.now(UTC) + timedelta(hours=12)
+    async with AsyncRiderClient(calm.target, name, calm.wallet.token("client", name)) as shop:
+        await shop.cancel(await shop.place(ORDER))
+        await sign_in(window, calm, "client", name)
+        await window.locator("#ended button").click()
+        await press(window, "Order again")
+        await expect(window.locator(".price-lines")).to_contain_text("(base) + ")
+        await window.get_by_text("Repeat", exact=True).click()
+        for box in await window.get_by_role("group", name="Weekdays").get_by_role("checkbox").all():
+            await box.check()
+        await press(window, "Save the recurring order")
+        await expect(window.get_by_label("Pickup from")).to_be_focused()
+        await window.get_by_label("Pickup from").fill(f"{first:%H:%M}")
+        await window.get_by_label("Day", exact=True).fill(f"{first:%F}")
+        await window.get_by_label("Last day").fill(f"{first + timedelta(days=30):%F}")
+        await check_accessible(window)
+        await press(window, "Save the recurring order")
+        await expect(window.locator("#open li")).to_have_count(1)
+        await window.keyboard.press("Escape")
+        if role == "operator":
+            await window.context.clear_cookies()
+            await sign_in(window, calm, role, "dora")
+
+        await press(window, "Recurring orders")
+        days = window.locator(".series li")
+        await expect(days.first).to_contain_text("job placed")
+        for text in ("Restore", "Skip", "Restore"):
+            await days.nth(2).get_by_role("button").click()
+            await expect(days.nth(2).get_by_role("button")).to_have_text(text)
+        await check_accessible(window)
+        if role == "client":
+            await days.first.get_by_role("button").click()
+            await expect(window.get_by_role("dialog").last).to_contain_text(re.compile(r"Job #\d+ for .* placed"))
+            await press(window, "Cancel the job")
+            await expect(days.first).to_contain_text("skipped")
+        await press(window, "Edit")
+        await window.get_by_label("Reference", exact=True).fill("rolls")
+        await press(window, "Save the recurring order")
+        await expect(window.locator(".series")).to_contain_text("rolls")
+        await expect(days.nth(2)).to_contain_text("skipped")
+        await press(window, "End it")
+        question = window.get_by_role("dialog", name="End this recurring order?")
+        await question.get_by_role("button", name="End it" if role == "client" else "cancel placed jobs").click()
+        await expect(window.get_by_text("No recurring orders")).to_be_visible()
+        assert [job.state async for job in shop.jobs() if job.number] == [job_pb.JOB_STATE_CANCELLED] * 2
+
+
+async def test_a_shop_cannot_list_the_series_of_all_clients(calm: ServerProcess) -> None:
+    # Unlike the class for riders, this one does not fill in the client's id.
+    async with AsyncOperatorClient(calm.target, "ann", calm.wallet.token("client", "ann")) as shop:
+        with pytest.raises(NotAllowed):
+            await shop.call(ListSeriesRequest())
