@@ -91,10 +91,8 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
 
 def _proposals(market: Market) -> Iterator[pb.AttentionItem]:
     for proposal in queries.proposals(market):
-        job, courier_id = (
-            queries.job(market, min(proposal.job_ids)),
-            queries.courier_id(market, proposal.courier_number),
-        )
+        job = queries.job(market, min(proposal.job_ids))
+        courier_id = queries.courier_id(market, proposal.courier_number)
         words = Narrator(market)
         yield pb.AttentionItem(
             id=market.derived_id("proposal", courier_id, *proposal.job_ids),

@@ -64,3 +64,4 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
         await needs.get_by_role("button", name="Assign").click()
         await phone.tap(phone.button("Confirm"))
         await expect(phone.stop).to_contain_text("Bookshop")
+        await expect(phone.page.get_by_text("As the market proposed")).to_have_count(0)

@@ -57,7 +57,7 @@ def test_handing_back_needs_a_reason_and_does_not_count_for_standing() -> None:
     with pytest.raises(InvalidField, match=r"progress\.reason"):
         bench.progress("FAILED", reason=" ")
     bench.progress("FAILED", reason="Too heavy")
-    conduct = bench.market.state.account("bo").conduct
+    conduct = queries.account(bench.market, "bo").conduct
     assert (conduct.accepted, conduct.declined, conduct.released) == (1, 0, 0)
 
 

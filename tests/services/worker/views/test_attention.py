@@ -16,7 +16,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.oversight_service_pb2 import OpenReviewRequest
+from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.oversight_service import OversightService
@@ -57,6 +57,19 @@ async def test_a_long_wait_is_explained_and_a_broken_promise_is_more_urgent(pool
         found = await items()
         assert list(found) == ["LATE_JOB", "LONG_WAIT"]
         assert found["LATE_JOB"].subject == "promised"
+
+
+async def test_an_assignment_that_nobody_confirms_is_listed(pool) -> None:
+    async with broken_market(pool) as market:
+        change = SetPolicyRequest(operator_id="olu", policy=queries.policy(market.host.market))
+        change.policy.employment.hourly_wage = 1450
+        await market.do(Command(change))
+        await market.online(1)
+        await market.place(1)
+        await market.round()
+        market.clock.wait(301)
+        await market.tick()
+        assert "did not confirm job #1" in (await list_of(market)())["UNCONFIRMED"].sentence
 
 
 async def test_a_market_without_rounds_is_first_in_the_list(pool) -> None:

@@ -143,6 +143,8 @@ async function showNotice({ text, decisionId, device, waitingReportJobId: job })
   if (device) return; // GetCourier says whether the position is too old
   // A notice about a review or a rating says something else than its decision.
   const decision = decisionId ? await explained(decisionId) : undefined;
+  // The card of an assignment already says who chose the courier.
+  if (isHourly() && decision?.intervention?.mode === "ASSIGNMENT_MODE_OFFER") return;
   const plain = job
     ? gettext("Your report about job {job} waits for the desk, because the job had changed or left you.", { job })
     : text;
