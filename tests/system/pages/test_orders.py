@@ -30,6 +30,7 @@ from services.local.roads import prepare
 from services.spreadsheets.orders import read_orders
 from tests.support.addresses import ALDOSA, BIXES, beside, write_villages
 from tests.support.browser import check_accessible
+from tests.support.receiving import accept, receiving
 from tests.system.pages.conftest import PATIENCE
 
 
@@ -60,7 +61,7 @@ async def served(tmp_path_factory) -> AsyncIterator[tuple[ServerProcess, AsyncOp
     folder = tmp_path_factory.mktemp("villages")
     await asyncio.to_thread(prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR])
     async with (
-        running_server("--roads", str(folder / "map")) as server,
+        running_server("--roads", str(folder / "map"), "--allow-private-endpoints") as server,
         AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as client,
     ):
         while True:
@@ -321,3 +322,26 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     for name in ("pickup_after", "dropoff_before"):
         wanted.ClearField(name)
     assert order_of(await visit.operator.job(again.job_id)) == wanted
+
+
+async def test_a_shop_sets_tests_continues_and_removes_its_webhook(visit: Visit) -> None:
+    page = visit.page
+    await visit.sign_in("client", "web-shop")
+    await page.get_by_text("Your own program").click()
+    async with receiving(lambda _message: 410) as receiver:
+        await page.get_by_label("Webhook URL").fill(receiver.url)
+        await visit.press("Save the webhook")
+        receiver.secret = await page.get_by_role("textbox", name="Signing secret").input_value()
+        await visit.operator.call(PlaceJobRequest(client_id="web-shop", spec=delivery(BIXES, beside(BIXES, 0, 4))))
+        await receiver.until_attempts(1)
+        await visit.press("Send a test")
+        await expect(page.get_by_text("responded with HTTP 410")).to_be_visible()
+        await page.reload()
+        await page.get_by_text("Your own program").click()
+        await expect(page.get_by_text("Messages wait")).to_be_visible()
+        await check_accessible(page)
+        receiver.behaviour = accept
+        await visit.press("Save the webhook")
+        await receiver.until(1)
+    await visit.press("Remove the webhook")
+    await expect(page.get_by_role("button", name="Send a test")).to_be_hidden()

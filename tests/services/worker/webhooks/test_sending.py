@@ -11,6 +11,7 @@ import pytest
 from services.runtime.outbound import is_public
 from services.worker.webhooks import sending
 from services.worker.webhooks.sending import EndpointResponse, Retries, Sender
+from tests.support.receiving import HANG, receiving
 
 EMPTY = b"Content-Length: 0\r\n\r\n"
 AFTER_THE_STATUS = {
@@ -127,3 +128,9 @@ def test_waits_grow_and_respect_what_the_endpoint_asks_for() -> None:
         assert longest_s / 2 <= retries.wait_s(failed) <= longest_s
     assert retries.wait_s(1, asked_s=50.0) == 50.0
     assert retries.wait_s(1, asked_s=10_000.0) == 100.0
+
+
+async def test_a_request_without_a_response_in_time_is_a_failure() -> None:
+    async with receiving(lambda _event: HANG) as receiver, Sender(allow_private=True, limit_s=0.05) as sender:
+        receiver.secret = "whsec_c2VjcmV0"
+        assert (await sender.send(receiver.url, receiver.secret, "1", b"{}")).failure

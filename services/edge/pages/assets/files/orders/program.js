@@ -1,4 +1,5 @@
 // The section of /orders in which a shop connects its own program.
+import { webhookForm } from "/assets/orders/webhook.js";
 import { copyField, el, field } from "/assets/shared/elements.js";
 import { keySection } from "/assets/shared/keys.js";
 import { gettext } from "/assets/shared/language.js";
@@ -11,8 +12,8 @@ const example = (key) =>
     `-d '{"clientId": "(me)"}'`,
   ].join(" \\\n  ");
 
-/** Create the section. ``more``: elements that follow the keys. */
-export function programSection(clientId, ...more) {
+/** Create the section. */
+export function programSection(clientId) {
   const section = keySection({
     personId: clientId,
     title: gettext("Your own program"),
@@ -28,6 +29,8 @@ export function programSection(clientId, ...more) {
       ),
     ],
   });
-  section.lastChild.append(...more);
+  const { form, load } = webhookForm(clientId);
+  section.lastChild.append(form);
+  section.addEventListener("toggle", () => section.open && load());
   return section;
 }

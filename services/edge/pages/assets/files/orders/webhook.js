@@ -1,0 +1,65 @@
+// The form in which a shop sets, tests and removes its webhook.
+import { ask } from "/assets/shared/calls.js";
+import { attempting, button, copyField, el, errorLine, field, toast } from "/assets/shared/elements.js";
+import { gettext } from "/assets/shared/language.js";
+
+const reasonOf = (failure) =>
+  failure.startsWith("HTTP ")
+    ? gettext("Your program responded with {status}.", { status: failure })
+    : gettext("Your program did not respond. It needs a public address, and for HTTPS a valid certificate.");
+
+/** Return the form, and a function that fills it from the server. */
+export function webhookForm(clientId) {
+  const call = (method, fields) => ask(`WebhookService/${method}`, { clientId, ...fields });
+  const input = el("input", { type: "url", required: true, maxlength: 2000, placeholder: "https://" });
+  const state = el("p", { role: "status", hidden: true });
+  const secret = el("div", { hidden: true });
+  const error = errorLine();
+  let webhook;
+
+  async function load() {
+    webhook = (await call("ListWebhooks")).webhooks?.[0];
+    const { url = "", failure, paused } = webhook ?? {};
+    const next = paused
+      ? gettext("Messages wait until you save the webhook again.")
+      : gettext("The server tries again.");
+    input.value ||= url;
+    state.textContent = failure ? `${reasonOf(failure)} ${next}` : gettext("The webhook is on.");
+    state.className = failure ? "notice warn" : "quiet";
+    for (const one of [state, test, remove]) one.hidden = !webhook;
+    skip.hidden = !failure;
+  }
+
+  async function save(fields) {
+    const saved = await call("SetWebhook", { url: input.value, ...fields });
+    const hint = gettext("Your program checks the signature of each message with it.");
+    secret.replaceChildren(copyField(gettext("Signing secret"), saved.secret, hint));
+    secret.hidden = false;
+    await load();
+  }
+
+  const action = (text, work) => button(text, attempting(error, work), { hidden: true });
+  const test = action(gettext("Send a test"), async () => {
+    const { failure } = await call("TestWebhook");
+    if (failure) throw new Error(reasonOf(failure));
+    toast(gettext("Your program accepted the test."));
+  });
+  const skip = action(gettext("Skip the failed message"), () => save({ skipMessageId: webhook.failedMessageId }));
+  const remove = action(gettext("Remove the webhook"), async () => {
+    await call("DeleteWebhook");
+    input.value = "";
+    input.focus();
+    secret.hidden = true;
+    await load();
+  });
+  const form = el(
+    "form",
+    { class: "stack", onsubmit: attempting(error, () => save()) },
+    field(gettext("Webhook URL"), input, gettext("It gets each new order and its changes, with the tracking link.")),
+    state,
+    secret,
+    error,
+    el("div", { class: "buttons" }, el("button", {}, gettext("Save the webhook")), test, skip, remove),
+  );
+  return { form, load: attempting(error, load) };
+}
