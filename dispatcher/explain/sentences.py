@@ -71,6 +71,8 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} at {stop}."),
         pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator queued job {jobs} again after it had expired."),
         pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after the pickup."),
+        pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("An operator gave your route to another courier."),
+        pb.INTERVENTION_KIND_MARK_RESOLVED: N_("An operator marked a problem of job {jobs} as resolved."),
         pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
         pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
         pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("An operator corrected your timesheet."),

@@ -119,9 +119,11 @@ class LogChecker:
             for job_id in body.job_ids:
                 yield from self._check_answered(job_id, body)
         elif isinstance(body, events_pb.OfferMade) and any(offered.handed_over for offered in body.offer.jobs):
-            yield from (
-                f"job {one} is not handed over" for one in _job_ids(body) if self.jobs.get(one) != "handed over"
-            )
+            for offered in body.offer.jobs:
+                if not offered.handed_over:
+                    yield from self._check_transition(name, offered.job_id)
+                elif self.jobs.get(offered.job_id) != "handed over":
+                    yield f"job {offered.job_id} is not handed over"
         elif name in _TRANSITIONS:
             offer = body.offer if isinstance(body, events_pb.OfferMade) else None
             for job_id in _job_ids(body):

@@ -33,7 +33,7 @@ def parameters(policy: policy_pb.Policy) -> list[Parameter]:
     return [
         found
         for found in _parameters_in(policy, "", policy)
-        if found.path.partition(".")[0].partition("[")[0] not in ("name", "description", "sources")
+        if found.path.partition(".")[0].partition("[")[0] not in ("name", "market_name", "description", "sources")
     ]
 
 

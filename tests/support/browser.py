@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Literal
@@ -21,6 +22,9 @@ RULES: dict[Literal["dark", "light"], list[str]] = {
     "dark": ["color-contrast", "link-in-text-block"],
     "light": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"],
 }
+# The id of a job, offer or review, or one that the desk has made for a person. Links may contain them.
+INTERNAL_ID = re.compile(r"(?<![\w/#=.-])[a-z][a-z\d-]*-(?:[a-z2-7]{16}|[\da-f]{6})(?![\w-]|\.\w)")
+SHOWN_TEXT = "(part) => [...document.querySelectorAll(part)].map((one) => one.innerText).join(' ')"
 VIOLATIONS = """async ([part, runOnly]) => (await axe.run(part, { runOnly, resultTypes: ["violations"] })).violations"""
 
 
@@ -34,7 +38,7 @@ async def running_browser() -> AsyncIterator[Browser]:
 
 
 async def check_accessible(page: Page, part: str = "html") -> None:
-    """Check the page as it is now against WCAG 2.1 AA, in both themes. ``part``: a selector of what to check."""
+    """Check that the page meets WCAG 2.1 AA in both themes, and shows no internal id. ``part``: a selector."""
     if await page.evaluate("!globalThis.axe"):
         await page.evaluate(Axe().axe_script)
     violations = []
@@ -43,3 +47,5 @@ async def check_accessible(page: Page, part: str = "html") -> None:
         found = await page.evaluate(VIOLATIONS, [part, rules])
         violations += [(scheme, each["id"], each["nodes"][0]["html"][:200]) for each in found]
     assert violations == [], violations
+    shown = await page.evaluate(SHOWN_TEXT, part)
+    assert not INTERNAL_ID.findall(shown), shown

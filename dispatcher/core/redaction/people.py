@@ -66,7 +66,7 @@ NAMES_NO_ONE = complete(
             *("code", "client_name", "client_phone"),
             *("media_type", "code_seed"),
             # Published with the policy.
-            *("operator_name", "contact"),
+            *("operator_name", "contact", "market_name"),
             # Only in requests, never on the log.
             "address",
         }

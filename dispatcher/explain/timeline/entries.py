@@ -30,6 +30,8 @@ _ACTIONS = complete(
         transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("{operator} refused a late report."),
         transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("{operator} recorded a step of the job."),
         transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_("{operator} placed the expired job again."),
+        transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("{operator} gave the route to another courier."),
+        transparency_pb.INTERVENTION_KIND_MARK_RESOLVED: N_("{operator} marked a problem as resolved."),
         transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("{operator} arranged a handover of the job."),
         transparency_pb.INTERVENTION_KIND_ADJUST_PAY: N_("{operator} adjusted the pay."),
         transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("{operator} corrected the timesheet."),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.times import micros, occurred_us
+from dispatcher.market.shared.reservations import update_reserved_columns
 from dispatcher.market.shared.updates import add_earnings, end_silence, open_period, refresh_courier
 from dispatcher.market.state.couriers import Clock
 from dispatcher.market.state.market import MarketState
@@ -39,6 +40,8 @@ def courier_online(state: MarketState, event: Event) -> None:
     state.couriers[body.courier_id] = courier
     state.courier_index[body.courier_id] = body.courier_number
     state.columns.enter(body.courier_number, courier)
+    if body.courier_id in state.reserved:
+        update_reserved_columns(state, body.courier_id)
     seen_us = micros(body.position_time) or state.time_us
     state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, seen_us)
     position = state.columns.last_point(body.courier_number)

@@ -77,6 +77,7 @@ def _drop_old_records(state: MarketState) -> None:
         *[(learned.groups, _TIME_US, places_us) for learned in state.learned_times.values()],
         (state.interrupted, lambda job: micros(job.time), INTERRUPTED_US),
         (state.cash_differences, lambda cash: micros(cash.report.time), DAY_US),
+        (state.setbacks, lambda setback: micros(setback.occurred.time), DAY_US),
         (state.rated, _SECOND_ITEM, memory_us),
         (state.requests, _TIME_US, memory_us),
         (state.erasures, _SECOND_ITEM, memory_us),

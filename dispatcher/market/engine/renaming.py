@@ -133,6 +133,7 @@ def _messages_about(state: MarketState, person: str, touched: Touched) -> Iterat
     yield from state.balances.get(person, {}).values()
     yield from state.client_tariffs.get(person, ())
     yield from state.adjustments.values()
+    yield from state.setbacks.values()
     if person in state.couriers:
         yield from (*state.interrupted.values(), *state.reported_late.values(), *state.cash_differences.values())
     if state.announced is not None:

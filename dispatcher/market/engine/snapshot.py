@@ -76,6 +76,7 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.planned_job_ids.extend(state.planned)
     saved.planned_numbers.extend(state.planned.values())
     saved.interrupted.extend([*state.interrupted.values(), *state.reported_late.values()])
+    saved.setbacks.extend(state.setbacks.values())
     saved.cash_differences.extend(state.cash_differences.values())
     saved.job_cells.extend(sorted(state.job_cells))
     saved.evidence.extend(pb.KeptEvidence(job_id=job_id, evidence=row) for job_id, row in state.evidence.items())
@@ -235,6 +236,7 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     for interrupted in saved.interrupted:
         state.keep_job(copied(interrupted))
+    state.setbacks = {setback.job_id: copied(setback) for setback in saved.setbacks}
     state.cash_differences = {(cash.job_id, cash.report.stop): copied(cash) for cash in saved.cash_differences}
     state.job_cells = set(saved.job_cells)
     state.evidence = {row.job_id: row.evidence for row in saved.evidence}

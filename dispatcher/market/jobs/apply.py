@@ -25,6 +25,7 @@ from dispatcher.market.shared.updates import (
     exclude_courier,
     job_to_change,
     move_courier,
+    note_setback,
     open_period,
     recorded_stops,
     remove_from_courier,
@@ -109,6 +110,7 @@ def job_released(state: MarketState, event: Event) -> None:
     remove_from_courier(state, body.courier_id, body.job_id, event, body)
     if body.fault == job_pb.FAULT_COURIER and not state.couriers[body.courier_id].hourly_wage:
         record_conduct(state, body.courier_id, released=1.0)
+        note_setback(state, body.job_id, body.courier_id, body.reason)
 
 
 def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event, paid: types_pb.Postings | None = None) -> None:
@@ -167,6 +169,8 @@ def job_failed(state: MarketState, event: Event) -> None:
         end_stop(job, job.stops[LAST], occurred_time(body, event.time), failed=body.nobody_there)
         job.stops[LAST].nobody_there = body.nobody_there
     end_job(state, event, body.job_id, lifecycle.FAILED, body.by or job_pb.ACTOR_COURIER, body.reason, body)
+    if body.nobody_there and body.by != job_pb.ACTOR_OPERATOR:
+        note_setback(state, body.job_id, body.courier_id, body.reason, nobody_there=True)
     job.fault = body.fault
     with_why(job, why_of(body))
     add_waiting(job, body)
@@ -248,6 +252,8 @@ def stop_reported(state: MarketState, event: Event) -> None:
     job, visit = job_to_change(state, body.job_id, event), state.visit(StopKey(body.job_id, body.stop, body.purpose))
     stop, at, at_us = stop_of(job, body.stop), occurred_time(body, event.time), occurred_us(body, state.time_us)
     _reorder(state, body)
+    if body.nobody_there:
+        note_setback(state, body.job_id, body.courier_id, body.reason, nobody_there=True)
     if visit.rank == LAST:  # if the report ends this stop, the next event records that with the stops that follow
         _reach_last_stop(state, job, at, body)
         stop.arrive_time.CopyFrom(at)

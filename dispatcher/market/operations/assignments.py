@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from copy import copy
+
+import numpy as np
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, InvalidField, WrongState
@@ -62,8 +65,7 @@ def assign_job(state: MarketState, request: InterveneRequest, context: Context) 
         if is_reserved(job) and job.reservation.courier_id != chosen.courier_id:
             text = f"another courier has reserved job {job.job_id!r}: reassign it to take it from them"
             raise WrongState("JOB_STATE", text, job_id=job.job_id)
-        _check_evidence(chosen)
-        reserve_by_hand(state, job, request, context)
+        reserve(state, job, request, context)
         return job.job_id
     jobs = [state.job(job_id) for job_id in request.job_ids] if request.as_tour else [job]
     by_offer = {one.offer_id: one for one in jobs}
@@ -73,13 +75,18 @@ def assign_job(state: MarketState, request: InterveneRequest, context: Context) 
             next_state(one, Step.OFFER)
     if chosen.mode != AGREED and any(offer.courier_id == chosen.courier_id for offer in open_):
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=job.job_id)
+    if not state.is_online(chosen.courier_id):
+        for one in by_offer.values():
+            record_for_asked(state, context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, one, chosen.courier_id)
+        withdraw(state, (offer.offer_id for offer in open_), context)
+        for one in jobs:
+            reserve(state, one, request, context)
+        return job.job_id
     plan = checked_plan(state, jobs, chosen, context)
     decision_id = _record_with_clients(context, request, plan, jobs)
     for one in by_offer.values():
         record_for_asked(state, context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, one, chosen.courier_id)
-    for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
-        if offer_id:
-            context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
+    withdraw(state, (*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id), context)
     draft_offer(state, jobs, chosen, plan, decision_id, context)
     return job.job_id
 
@@ -99,7 +106,7 @@ def unassign_job(state: MarketState, request: InterveneRequest, context: Context
         for offer in open_offers(state, job.offer_id):
             context.add(offer_answered=withdrawal(offer, OPERATOR_DECIDED))
     else:
-        _release(job, context)
+        take_job(job, context)
     return job.job_id
 
 
@@ -108,22 +115,20 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
     """Take a job from its courier, and offer or give it to another one."""
     job, chosen = state.job(context.item_id), required(request, "assignment")
     if is_reserved(job):
-        _check_evidence(chosen)
-        reserve_by_hand(state, job, request, context)
+        reserve(state, job, request, context)
         return job.job_id
     _check_releasable(job)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
-    plan = checked_plan(state, [job], chosen, context)
     record(context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, **about_job(job))
-    _release(job, context)
+    released = take_job(job, context)
+    if not state.is_online(chosen.courier_id):
+        reserve(state, released, request, context)
+        return job.job_id
+    plan = checked_plan(state, [job], chosen, context)
     # Draft a separate record, so that neither courier learns the other's id.
     decision_id = record_assignment(context, request, plan)
-    offer_id = state.courier(chosen.courier_id).offer_id
-    if offer_id:
-        context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
-    released = copied(job)
-    remove_detour(released)
+    withdraw(state, [state.courier(chosen.courier_id).offer_id], context)
     draft_offer(state, [released], chosen, plan, decision_id, context)
     return job.job_id
 
@@ -170,10 +175,16 @@ def _check_releasable(job: job_pb.Job) -> None:
         raise WrongState(error.reason, text, **error.metadata) from error
 
 
-def checked_plan(state: MarketState, jobs: list[job_pb.Job], chosen: Assignment, context: Context) -> Plan:
+def checked_plan(
+    state: MarketState,
+    jobs: list[job_pb.Job],
+    chosen: Assignment,
+    context: Context,
+    route: Sequence[job_pb.PlanStop] = (),
+) -> Plan:
     """Return the courier's plan with the jobs. Raise a DispatchError if the courier cannot or should not get them."""
     _check_evidence(chosen)
-    plan = _plan_by_hand(state, jobs, chosen, context.live.seen(chosen.courier_id), context.now_us)
+    plan = _plan_by_hand(state, jobs, chosen, context.live.seen(chosen.courier_id), context.now_us, route)
     accepted = set(chosen.accepted_violations) - CAPACITY
     broken = [violation for violation in plan.broken if violation.constraint not in accepted]
     if broken:
@@ -186,11 +197,17 @@ def checked_plan(state: MarketState, jobs: list[job_pb.Job], chosen: Assignment,
 
 
 def _plan_by_hand(
-    state: MarketState, jobs: list[job_pb.Job], chosen: Assignment, seen: commands.SeenAt | None, now_us: int
+    state: MarketState,
+    jobs: list[job_pb.Job],
+    chosen: Assignment,
+    seen: commands.SeenAt | None,
+    now_us: int,
+    route: Sequence[job_pb.PlanStop] = (),
 ) -> Plan:
     """Return the courier's plan with the jobs, with all its violations. Raise a DispatchError if there is none.
 
-    One job gets its best place in the plan. Several jobs follow the plan as a tour.
+    One job gets its best place in the plan. Several jobs follow the plan as a tour, or in the order of a former
+    courier's ``route``. Stops that this route lacks come before it.
     """
     courier = working_courier(state, chosen.courier_id)
     _check_free(state, jobs, courier, chosen)
@@ -200,7 +217,8 @@ def _plan_by_hand(
     if len(jobs) == 1:
         return plan_with(state, courier, jobs[0].job_id, moved, now_us)
     problem = PlanProblem.of(state, courier, [job.job_id for job in jobs], moved, now_us)
-    return problem.plan(problem.tour_order())
+    ranks = {key_of(stop): rank for rank, stop in enumerate(route)}
+    return problem.plan(np.array(sorted(problem.tour_order(), key=lambda point: ranks.get(problem.stops[point], -1))))
 
 
 def candidate(
@@ -258,6 +276,7 @@ def record_assignment(
     request: InterveneRequest,
     plan: Plan,
     client_id: str = "",
+    job_ids: Sequence[str] = (),
 ) -> str:
     """Record the choice of a courier, and return the id of the decision."""
     chosen = request.assignment
@@ -265,7 +284,7 @@ def record_assignment(
         context,
         pb.INTERVENTION_KIND_ASSIGN_JOB,
         request,
-        job_ids=request.job_ids if request.as_tour else [context.item_id],
+        job_ids=job_ids or (request.job_ids if request.as_tour else [context.item_id]),
         client_id=client_id,
         courier_id=chosen.courier_id,
         mode=chosen.mode,
@@ -285,9 +304,25 @@ def _record_with_clients(context: Context, request: InterveneRequest, plan: Plan
     return record_assignment(context, request, plan)
 
 
-def _release(job: job_pb.Job, drafts: Drafts) -> None:
-    """Take a job from its courier, who is not at fault."""
+def take_job(job: job_pb.Job, drafts: Drafts) -> job_pb.Job:
+    """Take a job from its courier, who is not at fault. Return a copy without their arrival and their detour."""
     drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, OPERATOR_DECIDED))
+    released = copied(job)
+    released.stops[FIRST].ClearField("arrive_time")
+    remove_detour(released)
+    return released
+
+
+def withdraw(state: MarketState, offer_ids: Iterable[str], drafts: Drafts) -> None:
+    """Withdraw each of these open offers once. Empty ids are left out."""
+    for offer_id in dict.fromkeys(filter(None, offer_ids)):
+        drafts.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
+
+
+def reserve(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
+    """Keep a job for the chosen courier, who confirms it when it is due."""
+    _check_evidence(request.assignment)
+    reserve_by_hand(state, job, request, context)
 
 
 def draft_offer(

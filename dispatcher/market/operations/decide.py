@@ -199,3 +199,13 @@ def resume_intake(state: MarketState, request: ResumeIntakeRequest, context: Con
     record(context, pb.INTERVENTION_KIND_RESUME_INTAKE, request, zone=request.zone)
     context.add(intake_resumed=events_pb.IntakeResumed(zone=request.zone))
     return request.zone
+
+
+@decides(pb.INTERVENTION_KIND_MARK_RESOLVED)
+def mark_resolved(state: MarketState, request: InterveneRequest, context: Context) -> str:
+    """Take a job's setback and its differences of cash off the attention list. The books stay as they are."""
+    job_id = context.item_id
+    if job_id not in state.setbacks and all(one.job_id != job_id for one in state.cash_differences.values()):
+        raise WrongState("NOTHING_TO_RESOLVE", "this job has no open problem", job_id=job_id)
+    record(context, pb.INTERVENTION_KIND_MARK_RESOLVED, request, job_ids=[job_id])
+    return job_id

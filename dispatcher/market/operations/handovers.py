@@ -1,4 +1,4 @@
-"""An operator gives a job to another courier after the pickup.
+"""An operator gives a job to another courier after the pickup, alone or with the whole route.
 
 The job keeps its id, fare and state, and gets one more stop, at which the next courier takes over the load. For this
 courier, the rest of the trip is checked, priced and offered like a job of its own.
@@ -6,12 +6,15 @@ courier, the rest of the trip is checked, priced and offered like a job of its o
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from functools import reduce
+
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market.changes.jobs import courier_position
-from dispatcher.market.couriers.shifts import end_closing_shift
+from dispatcher.market.couriers.shifts import end_closing_shift, end_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import last_handover, part_of_courier
 from dispatcher.market.job_model.promises import trip_of
@@ -29,12 +32,24 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.job_model.surcharges import surcharges_of
 from dispatcher.market.jobs.progress import job_floor
-from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
+from dispatcher.market.operations.assignments import (
+    AGREED,
+    checked_plan,
+    draft_offer,
+    record_assignment,
+    reserve,
+    take_job,
+    withdraw,
+)
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.payments.odometer import Odometer
-from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.shared.interventions import BY_OPERATOR, OPERATOR_DECIDED, about_job, record, required
+from dispatcher.market.people.profiles import profile_of
+from dispatcher.market.reservations.steps import take_reservation
+from dispatcher.market.rounds.offers import open_offers
+from dispatcher.market.shared.interventions import BY_OPERATOR, about_job, record, required
 from dispatcher.market.shared.job_checks import about_field, check_room_for_stops
+from dispatcher.market.shared.queue_rules import leave_zone_queues
+from dispatcher.market.shared.reservations import reserved_jobs
 from dispatcher.market.state.changes import drop_change, forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -55,25 +70,88 @@ from geo.travel.models import one_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import Meeting
 from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
 
 
 @decides(pb.INTERVENTION_KIND_HAND_OVER_JOB)
 def hand_over_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Pay the courier for their part of a job, and give the rest to a courier who has agreed."""
+    job = state.job(context.item_id)
+    if job.state != lifecycle.PICKED_UP:
+        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
+        advice = ". Before it, reassign the job" if job.state in lifecycle.HELD else ""
+        raise WrongState("JOB_STATE", text + advice, job_id=job.job_id)
+    _check(job.courier_id, required(request, "assignment"))
+    record(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **about_job(job))
+    place = (
+        _named_place(request) or _awaited_at(job) or _place_of_courier(state, job, context.live.seen(job.courier_id))
+    )
+    rest = _take_load(state, job, place, request.assignment, context)
+    end_closing_shift(state, job.courier_id, context.events[-1].job_handed_over.postings, context.now_us, context)
+    _give(state, [rest], request, context)
+    return job.job_id
+
+
+@decides(pb.INTERVENTION_KIND_HAND_OVER_ROUTE)
+def hand_over_route(state: MarketState, request: InterveneRequest, context: Context) -> str:
+    """Give all work of a courier to another one who has agreed, and end the shift. Nobody is at fault."""
+    courier, chosen = state.courier(context.item_id), required(request, "assignment")
+    courier_id, offers = courier.courier_id, open_offers(state, courier.offer_id)
+    _check(courier_id, chosen)
+    record(context, pb.INTERVENTION_KIND_HAND_OVER_ROUTE, request, courier_id=courier_id)
+    offered = {one.job_id: state.jobs[one.job_id] for offer in offers[:1] for one in offer.jobs}
+    route = [*courier.plan, *(stop for offer in offers[:1] for stop in offer.plan if stop.job_id in offered)]
+    withdraw(state, (offer.offer_id for offer in offers if offer.courier_id != chosen.courier_id), context)
+    held, jobs, pay = [state.jobs[job_id] for job_id in courier.job_ids], [], types_pb.Postings()
+    for job in held:
+        is_aboard = job.state == lifecycle.PICKED_UP
+        kind = pb.INTERVENTION_KIND_HAND_OVER_JOB if is_aboard else pb.INTERVENTION_KIND_REASSIGN_JOB
+        record(context, kind, request, job_ids=[job.job_id], client_id=job.client_id)
+        if is_aboard:
+            place = _awaited_at(job) or _named_place(request) or _common_place(state, held, context)
+            jobs.append(_take_load(state, job, place, chosen, context))
+            pay.MergeFrom(context.events[-1].job_handed_over.postings)
+        else:
+            jobs.append(take_job(job, context))
+    if route:
+        _give(state, [*jobs, *offered.values()], request, context, route)
+    for job in reserved_jobs(state, courier_id):
+        try:
+            reserve(state, job, request, context)
+        except WrongState:  # a later job must not keep the goods from moving on
+            take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
+    if state.is_online(courier_id):
+        leave_zone_queues(state, courier_id, "went offline", context)
+        end_shift(state, courier_id, BY_OPERATOR, pay, context.now_us, context)
+    return courier_id
+
+
+def meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
+    """Yield the handovers of goods that a courier still has to make or to receive."""
+    left = (job_id for job_id, former_id in state.interrupted if former_id == courier_id)
+    for job in map(state.jobs.get, (*state.couriers[courier_id].job_ids, *left)):
+        if job is not None and job.state == lifecycle.PICKED_UP and (place := _awaited_at(job)):
+            # A courier who lost the job before they collected its goods has served no further stop.
+            former = (kept for kept in state.interrupted.values() if kept.job_id == job.job_id)
+            giver = max(former, key=lambda kept: len(kept.recorded), default=None)
+            if giver is not None and courier_id in (giver.courier_id, job.courier_id):
+                gives = courier_id == giver.courier_id
+                name = profile_of(state, job.courier_id if gives else giver.courier_id).display_name
+                yield Meeting(job_id=job.job_id, colleague_name=name, gives=gives, place=place)
+
+
+def _take_load(
+    state: MarketState, job: job_pb.Job, place: types_pb.Place, chosen: Assignment, context: Context
+) -> job_pb.Job:
+    """Draft the end of the present courier's part of a job at a place. Return the rest as a job of its own."""
     now_us = context.now_us
-    job, chosen = state.job(context.item_id), required(request, "assignment")
-    _check(job, chosen)
-    changed = _with_stop(state, job, request, context.live.seen(job.courier_id), now_us)
+    changed = _with_stop(state, job, place, now_us)
     served = _part_up_to_handover(state, job, changed)
     earned = _earned(state, job, served, now_us)
     rest = _rest(state, changed, job.pay.total.minor_units - sum(line.minor_units for line in earned), now_us)
     set_prices(changed, job.fare, rest.pay, job.surge)
     changed.courier_id, changed.offer_id = chosen.courier_id, ""
-    with_rest = state.supposing(rest)
-    plan = checked_plan(with_rest, [rest], chosen, context)
-
-    record(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **about_job(job))
     handed = context.add().job_handed_over
     handed.job_id, handed.courier_id, handed.distance_metres = job.job_id, job.courier_id, served.metres
     handed.job.CopyFrom(changed)
@@ -83,43 +161,47 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
         trail.record.Clear()
         trail.vouch(last_handover(changed), now_us)
         handed.evidence.CopyFrom(trail.record)
-    end_closing_shift(state, job.courier_id, handed.postings, now_us, context)
+    return rest
 
+
+def _give(
+    state: MarketState,
+    jobs: list[job_pb.Job],
+    request: InterveneRequest,
+    context: Context,
+    route: Sequence[job_pb.PlanStop] = (),
+) -> None:
+    """Give jobs, or their rests, to the next courier in one offer. ``route``: the order of their stops so far."""
+    chosen, with_rests = request.assignment, reduce(MarketState.supposing, jobs, state)
+    plan = checked_plan(with_rests, jobs, chosen, context, route)
+    order = [stop.job_id for stop in plan.stops]
+    jobs = sorted(jobs, key=lambda job: order.index(job.job_id))
     # Draft a separate record, so that neither courier learns the other's id.
-    decision_id = record_assignment(context, request, plan)
-    if offer_id := state.couriers[chosen.courier_id].offer_id:
-        context.add(offer_answered=withdrawal(state.offers[offer_id], OPERATOR_DECIDED))
+    decision_id = record_assignment(context, request, plan, job_ids=[job.job_id for job in jobs])
+    withdraw(state, [state.couriers[chosen.courier_id].offer_id], context)
     first = len(context.events)
-    draft_offer(with_rest, [rest], chosen, plan, decision_id, context)
+    draft_offer(with_rests, jobs, chosen, plan, decision_id, context)
     made, accepted = context.events[first : first + 2]
-    made.offer_made.offer.jobs[0].handed_over = True
-    accepted.offer_answered.ClearField("expected")  # the times announced to the client are about the real pickup
-    return job.job_id
+    for offered in made.offer_made.offer.jobs:
+        if state.jobs[offered.job_id].state == lifecycle.PICKED_UP:
+            offered.handed_over = True
+            accepted.offer_answered.ClearField("expected")  # announced times are about the real pickup
 
 
-def _check(job: job_pb.Job, chosen: Assignment) -> None:
-    """Raise a DispatchError unless the job is picked up, and another courier has agreed to take it."""
-    if job.state != lifecycle.PICKED_UP:
-        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
-        advice = ". Before it, reassign the job" if job.state in lifecycle.HELD else ""
-        raise WrongState("JOB_STATE", text + advice, job_id=job.job_id)
-    if job.courier_id == chosen.courier_id:
-        raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
+def _check(courier_id: str, chosen: Assignment) -> None:
+    """Raise a DispatchError unless another courier has agreed to take over."""
+    if courier_id == chosen.courier_id:
+        raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", courier_id=courier_id)
     if chosen.mode != AGREED:
         text = "must be ASSIGNMENT_MODE_AGREED: ask the courier first, because the load cannot wait in the queue"
         raise InvalidField("assignment.mode", text, "AGREEMENT_REQUIRED")
 
 
-def _with_stop(
-    state: MarketState, job: job_pb.Job, request: InterveneRequest, seen: commands.SeenAt | None, now_us: int
-) -> job_pb.Job:
+def _with_stop(state: MarketState, job: job_pb.Job, place: types_pb.Place, now_us: int) -> job_pb.Job:
     """Return a copy of the job with the stop of the handover, and with the trip that leads there."""
     ahead = open_stops(job)
     behind = route_of(job)[: -len(ahead)]
-    # A courier who has not collected the load yet leaves it where it is.
-    awaited = ahead.pop(FIRST).place if ahead[FIRST].purpose == HANDOVER else None
-    chosen = request.handover_place if request.HasField("handover_place") else awaited
-    place = chosen or _place_of_courier(state, job, seen)
+    ahead = [stop for stop in ahead if stop.purpose != HANDOVER]
     handover = job_pb.JobStop(purpose=HANDOVER, place=place, handover_time=timestamp(now_us))
     changed = with_route(job, [*behind, handover, *ahead])
     check_room_for_stops(changed)
@@ -130,6 +212,22 @@ def _with_stop(
     drop_change(changed, BY_OPERATOR)
     forget_courier(changed)
     return changed
+
+
+def _named_place(request: InterveneRequest) -> types_pb.Place | None:
+    return request.handover_place if request.HasField("handover_place") else None
+
+
+def _awaited_at(job: job_pb.Job) -> types_pb.Place | None:
+    """Return where the load of a job is, if its courier has not collected it from the former one yet."""
+    return next((stop.place for stop in open_stops(job) if stop.purpose == HANDOVER), None)
+
+
+def _common_place(state: MarketState, jobs: list[job_pb.Job], context: Context) -> types_pb.Place:
+    """Return where the courier of these jobs is. No client learns an address of another."""
+    latest = max(jobs, key=lambda job: job.sequence)
+    place = _place_of_courier(state, latest, context.live.seen(latest.courier_id))
+    return place if len({job.client_id for job in jobs}) == 1 else types_pb.Place(position=place.position)
 
 
 def _place_of_courier(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Place:

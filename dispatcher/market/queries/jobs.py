@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import pairwise
+from itertools import chain, pairwise
 
 from dispatcher.core.commands import SeenAt
 from dispatcher.core.times import micros
@@ -13,16 +13,16 @@ from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.promises import patient_until_us
 from dispatcher.market.job_model.schedule import Visit
-from dispatcher.market.job_model.stops import FIRST, StopKey, wanted_us
+from dispatcher.market.job_model.stops import FIRST, StopKey, latest_attempt, wanted_us
 from dispatcher.market.jobs import proofs
-from dispatcher.market.operations import assignments
+from dispatcher.market.operations import assignments, handovers
 from dispatcher.market.rounds import waits
 from dispatcher.market.rounds.assigned import open_proposals
 from dispatcher.market.shared import client_limits as limits
 from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import ClosedOffer
 from dispatcher.market.travel import disclosure
-from dispatcher.market.travel.plans import route_metres
+from dispatcher.market.travel.plans import arrived_us, overdue_stop, route_metres
 from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -30,6 +30,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1.courier_service_pb2 import Meeting
 from gig.v1.snapshot_pb2 import InterruptedJob
 
 # --- Jobs and offers
@@ -200,3 +201,33 @@ def late_reports(market: Market) -> Iterable[InterruptedJob]:
 def cash_differences(market: Market) -> Iterable[events_pb.CashReported]:
     """Return the last day's reports of another amount of cash than was due."""
     return market.state.cash_differences.values()
+
+
+def setbacks(market: Market) -> Iterator[events_pb.StopReported]:
+    """Yield who has handed back a job that still has no courier, or has found nobody at a door that is not served."""
+    for setback in market.state.setbacks.values():
+        found = market.state.jobs.get(setback.job_id, job_pb.Job())
+        doors = {latest_attempt(found, stop).state for stop in found.stops if stop.nobody_there}
+        if doors != {job_pb.STOP_STATE_SERVED}:
+            yield setback
+
+
+def long_stays(market: Market, by_us: int) -> Iterator[tuple[job_pb.Job, int]]:
+    """Yield each job whose courier is at a stop that they should have left by ``by_us``, with the time of arrival."""
+    state = market.state
+    for one in state.couriers.values():
+        if (stop := overdue_stop(state, one, by_us)) and (since_us := arrived_us(state, stop)):
+            yield state.jobs[stop.job_id], since_us
+
+
+def awaiting_jobs(market: Market) -> Iterator[job_pb.Job]:
+    """Yield the jobs that have left the queue to wait for the courier whom an operator has chosen."""
+    state = market.state
+    offered = (offer.jobs[0].job_id for offer in state.reservation_offers.values())
+    found = (state.jobs[job_id] for job_id in chain(offered, *state.reserved.values()))
+    return (one for one in found if reservations.is_immediate(state, one))
+
+
+def meetings(market: Market, courier_id: str) -> Iterator[Meeting]:
+    """Yield the handovers of goods that a courier still has to make or to receive."""
+    return handovers.meetings(market.state, courier_id)

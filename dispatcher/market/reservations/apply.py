@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.times import micros, span
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import wanted_us
 from dispatcher.market.shared.reservations import (
     AGREED,
@@ -14,7 +15,7 @@ from dispatcher.market.shared.reservations import (
     scheduling_of,
     set_next,
 )
-from dispatcher.market.shared.updates import exclude_courier, job_to_change
+from dispatcher.market.shared.updates import exclude_courier, job_to_change, note_setback
 from dispatcher.market.state.market import ClosedOffer, MarketState
 from dispatcher.money import ledger
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -30,6 +31,9 @@ _NOT_WANTED = frozenset({events_pb.RESERVATION_END_GIVEN_BACK, events_pb.RESERVA
 def reservation_offered(state: MarketState, event: Event) -> None:
     offer = event.reservation_offered.offer
     job = job_to_change(state, event.reservation_offered.job_id, event)
+    if state.queue.pop(job.job_id, None):  # an operator has chosen a courier who is offline
+        job.state = lifecycle.SCHEDULED
+        state.arrivals.end(job.job_id, state.time_us, None)
     state.reservation_offers[offer.offer_id] = offer
     job.reservation.state = OFFERED
     job.reservation.courier_id, job.reservation.offer_id = offer.courier_id, offer.offer_id
@@ -49,6 +53,7 @@ def reservation_answered(state: MarketState, event: Event) -> None:
     job.reservation.state = AGREED
     job.reservation.agree_time.CopyFrom(event.time)
     hold(state, job)
+    state.setbacks.pop(job.job_id, None)
     ask_us = wanted_us(job) - span(scheduling_of(state, job).confirm_before)
     set_next(state, job, max(state.time_us, ask_us))
 
@@ -69,6 +74,8 @@ def reservation_confirmed(state: MarketState, event: Event) -> None:
 
 def reservation_ended(state: MarketState, event: Event) -> None:
     body = event.reservation_ended
+    if body.cause == events_pb.RESERVATION_END_GIVEN_BACK:
+        note_setback(state, body.job_id, body.courier_id, body.reason)
     if body.cause in _NOT_WANTED:
         exclude_courier(state, body.job_id, body.courier_id)
     job = job_to_change(state, body.job_id, event)

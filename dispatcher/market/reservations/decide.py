@@ -7,8 +7,16 @@ from dispatcher.core.formatting import moment_text
 from dispatcher.core.times import duration, micros, set_time
 from dispatcher.market.job_model.lifecycle import Step, next_state
 from dispatcher.market.job_model.stops import wanted_us
-from dispatcher.market.reservations.offers import choose_one
-from dispatcher.market.shared.reservations import AGREED, CONFIRMED, OFFERED, RESERVED, is_reserved, reserved_jobs
+from dispatcher.market.reservations.offers import can_check_ahead, choose_one
+from dispatcher.market.shared.reservations import (
+    AGREED,
+    CONFIRMED,
+    OFFERED,
+    RESERVED,
+    is_immediate,
+    is_reserved,
+    reserved_jobs,
+)
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -44,7 +52,9 @@ def answer_ahead(
     accepted = answer.answer == courier_pb.ANSWER_ACCEPT
     if accepted:
         state.account(offer.courier_id).check_unrestricted()
-        if removed := choose_one(state, job, offer.courier_id, PositionDelta.none(), now_us).removed:
+        if can_check_ahead(state, job, offer.courier_id) and (
+            removed := choose_one(state, job, offer.courier_id, PositionDelta.none(), now_us).removed
+        ):
             reason = FILTERS[next(iter(removed))].why_no_offer
             drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
             return
@@ -75,10 +85,9 @@ def confirm(state: MarketState, request: ConfirmReservationRequest, context: Con
         raise WrongState("TOO_EARLY", text, job_id=job.job_id)
     if context.now_us >= micros(reservation.confirm_by_time):
         raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
-    courier = state.courier(request.courier_id)
-    if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
+    if not state.is_online(request.courier_id) or (courier := state.couriers[request.courier_id]).closing:
         text = "go online before you confirm: the job begins soon"
-        raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
+        raise WrongState("COURIER_OFFLINE", text, courier_id=request.courier_id)
     if courier.HasField("shift_end") and micros(courier.shift_end) < wanted_us(job):
         text = (
             f"your shift ends before the pickup at {moment_text(wanted_us(job), state.time_zone)}: "
@@ -124,7 +133,7 @@ def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
 
 def is_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
     """Return whether a courier has reserved the job, and it is too late to end the reservation for free."""
-    if not is_reserved(job):
+    if not is_reserved(job) or is_immediate(state, job) or job.reservation.courier_id not in state.couriers:
         return False
     notice_us = reservation_notice_us(state.policy_of(job).jobs)
     return job.reservation.state == CONFIRMED or wanted_us(job) - now_us <= notice_us

@@ -14,7 +14,7 @@ from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, keys_of, plan_
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import ALTERNATIVES_KEPT, add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
-from dispatcher.market.shared.reservations import reserved_jobs, scheduling_of
+from dispatcher.market.shared.reservations import is_immediate, reserved_jobs, scheduling_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.set_aside import SetAside
@@ -61,6 +61,11 @@ def choose(
     return _choice(problem_of_reservation(state, job, numbers, moved, now_us), numbers, reasons, len(set_aside.stale))
 
 
+def can_check_ahead(state: MarketState, job: job_pb.Job, courier_id: str) -> bool:
+    """Return whether ``choose_one`` applies. Otherwise the vehicle is checked only when the job begins."""
+    return courier_id in state.couriers and not is_immediate(state, job)
+
+
 def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: PositionDelta, now_us: int) -> Choice:
     """Check whether one courier can reserve a scheduled job, online or not.
 
@@ -98,9 +103,9 @@ def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, bu
     online = set(numbers.tolist())
     for courier_id in state.reserved:
         overlaps = (overlap(state, courier_id, job, one) for one in reserved_jobs(state, courier_id))
-        if index[courier_id] in online and any(overlaps):
+        if index.get(courier_id) in online and any(overlaps):
             reasons[index[courier_id]] = EligibilityFilter.RESERVED
-    for courier_id in busy:
+    for courier_id in index.keys() & busy:
         reasons[index[courier_id]] = EligibilityFilter.RESERVED
     for courier_id in state.exclusions.get(job.job_id, ()):
         reasons[index[courier_id]] = EligibilityFilter.DECLINED
@@ -151,19 +156,21 @@ def _own_trip(state: MarketState, job: job_pb.Job, courier_id: str) -> Trip:
 
 
 def fill_reservation_offer(
-    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice, now_us: int
+    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice | None, now_us: int
 ) -> None:
-    """Fill in an offer that has only its id, for the first courier of a choice."""
-    candidates, scheduling = choice.candidates, scheduling_of(state, job)
+    """Fill in an offer for the first courier of a choice. Without a choice, the offer names its courier already."""
+    scheduling = scheduling_of(state, job)
     fill_jobs_and_pay(offer, state, [job], now_us)
     set_time(offer.expire_time, now_us + span(scheduling.time_to_answer))
     offer.time_to_answer.CopyFrom(scheduling.time_to_answer)
-    offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
-    offer.pickup_distance_metres = round(float(candidates.metres[0]))
-    set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
+    if choice is not None:
+        candidates = choice.candidates
+        offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
+        offer.pickup_distance_metres = round(float(candidates.metres[0]))
+        set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
+        _fill_reason(offer.reason, state, choice)
     times = _own_trip(state, job, offer.courier_id).times
     offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
-    _fill_reason(offer.reason, state, choice)
 
 
 def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choice) -> None:

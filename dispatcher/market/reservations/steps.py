@@ -19,22 +19,32 @@ from dispatcher.market.job_model.stops import wanted_us
 from dispatcher.market.reservations.decide import agree_ahead, end, end_with_terms, request_confirmation, time_out
 from dispatcher.market.reservations.offers import (
     Choice,
+    can_check_ahead,
     choose,
     choose_one,
     fill_reservation_offer,
+    overlap,
     problem_of_reservation,
 )
 from dispatcher.market.rounds.filter_counts import filter_counts
 from dispatcher.market.rounds.offers import accept, fill_jobs_and_pay
-from dispatcher.market.rounds.plan_checks import plan_with
+from dispatcher.market.rounds.plan_checks import most_jobs, plan_with
 from dispatcher.market.shared.interventions import AGREED_WITH_OPERATOR, BY_OPERATOR, ByOperator, record
-from dispatcher.market.shared.reservations import is_reserved, last_offer_us, next_look_us, scheduling_of
+from dispatcher.market.shared.reservations import (
+    is_immediate,
+    is_reserved,
+    last_offer_us,
+    next_look_us,
+    reserved_jobs,
+    scheduling_of,
+)
 from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rules import Context
 from dispatcher.market.state.set_aside import SetAside
+from dispatcher.market.travel.plans import urgent_jobs
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -132,6 +142,8 @@ class ReservationStep:
         matching = self.state.policy.matching
         latest_us = max(self._pickup_us - span(matching.lead_time), self.now_us + LEAST_ANSWER_US)
         confirm_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
+        if is_immediate(self.state, self.job):
+            return self.now_us + confirm_us
         return min(self.now_us + confirm_us, latest_us)
 
     def _begin_in_time(self) -> None:
@@ -141,6 +153,9 @@ class ReservationStep:
         leg = self._pickup_leg(courier)
         if leg is None:
             end(job, events_pb.RESERVATION_END_UNABLE, self.drafts)
+            return
+        if is_immediate(state, job):
+            self._begin_at_once(courier, leg)
             return
         free_us, leg_us, _ = leg
         late_us = free_us + leg_us - self._pickup_us
@@ -153,6 +168,19 @@ class ReservationStep:
         elif courier.job_ids or courier.offer_id or self._begins_another(courier.courier_id):
             next_us = max(self.now_us + BUSY_US, (self.now_us + free_us) // 2)
             self._postpone(events_pb.POSTPONED_BECAUSE_COURIER_BUSY, next_us, leg_us)
+        else:
+            self._begin(courier, leg)
+
+    def _begin_at_once(self, courier: courier_pb.Courier, leg: _PickupLeg) -> None:
+        """Give a job that is due to its courier, as soon as they may take one more."""
+        state, job_id = self.state, self.job.job_id
+        if (
+            courier.offer_id
+            or self._begins_another(courier.courier_id)
+            or urgent_jobs(state, [*courier.job_ids, job_id]) > most_jobs(state)
+            or plan_with(state, courier, job_id, self.moved, self.now_us).overload
+        ):
+            self._postpone(events_pb.POSTPONED_BECAUSE_COURIER_BUSY, self.now_us + BUSY_US, leg.duration_us)
         else:
             self._begin(courier, leg)
 
@@ -252,21 +280,25 @@ def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneReque
     event.reservation_offered.job_id = job.job_id
     offer = event.reservation_offered.offer
     offer.offer_id, offer.intervention_decision_id = context.new_id("offer", event), decision_id
+    offer.courier_id = chosen.courier_id
     fill_reservation_offer(offer, state, job, choice, now_us)
     offer.ClearField("reason")  # no costs were compared
     # An operator's open offer keeps the job out of the queue.
     expires_us = min(micros(offer.expire_time), max(state.queue_moment(job), now_us + LEAST_ANSWER_US))
+    if choice is None:  # the courier may open their page much later
+        expires_us = max(state.queue_moment(job), now_us + span(scheduling_of(state, job).time_to_confirm), expires_us)
     set_time(offer.expire_time, expires_us)
     set_span(offer.time_to_answer, expires_us - now_us)
     if has_agreed:
         agree_ahead(offer, sentence(AGREED_WITH_OPERATOR), context)
 
 
-def _checked_choice(state: MarketState, job: job_pb.Job, chosen: Assignment, context: Context) -> Choice:
-    """Return the chosen courier as a candidate. Raise a DispatchError if they cannot reserve the job."""
+def _checked_choice(state: MarketState, job: job_pb.Job, chosen: Assignment, context: Context) -> Choice | None:
+    """Return the courier as a candidate, if that can be checked. Raise a DispatchError if they cannot reserve."""
     courier_id = chosen.courier_id
-    if courier_id not in state.couriers:
-        text = f"courier {courier_id!r} has never been online, so their vehicle is unknown: ask them to go online once"
+    is_listed = courier_id in state.profiles and "courier" in state.profiles[courier_id].roles
+    if not (is_listed or courier_id in state.couriers or courier_id in state.admissions):
+        text = f"there is no courier {courier_id!r}: invite them, or ask them to go online once"
         raise NotFound("courier", courier_id, text)
     if courier_id == job.reservation.courier_id and is_reserved(job):
         raise WrongState("ALREADY_ASSIGNED", "the courier has already reserved this job", job_id=job.job_id)
@@ -275,6 +307,15 @@ def _checked_choice(state: MarketState, job: job_pb.Job, chosen: Assignment, con
     if problems := list(admission_problems(state.policy, state.admissions.get(courier_id), wanted_us(job))):
         text = f"the courier is not admitted at the time of the pickup. {' '.join(problems)}"
         raise WrongState("CANNOT_RESERVE", text, courier_id=courier_id)
+    if not can_check_ahead(state, job, courier_id):
+        if courier_id == job.client_id or state.blocks_between(job.client_id, courier_id):
+            raise WrongState("BLOCKED", "the courier cannot be matched with this client", courier_id=courier_id)
+        others = () if is_immediate(state, job) else reserved_jobs(state, courier_id)
+        if any(overlap(state, courier_id, job, other) for other in others):
+            raise WrongState(
+                "CANNOT_RESERVE", "the courier has reserved another job at that time", courier_id=courier_id
+            )
+        return None
     moved = state.position_delta(courier_id, context.live.seen(courier_id))
     choice = choose_one(state, job, courier_id, moved, context.now_us)
     if not len(choice.candidates):

@@ -14,6 +14,7 @@ from dispatcher.market.shared.updates import (
     count_distance_so_far,
     exclude_courier,
     job_to_change,
+    note_setback,
     open_period,
     refresh_courier,
     return_to_queue,
@@ -84,6 +85,8 @@ def offer_answered(state: MarketState, event: Event) -> None:
             if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
                 unconfirmed = body.assigned and body.outcome == courier_pb.OFFER_OUTCOME_TIMED_OUT
                 exclude_courier(state, offered.job_id, body.courier_id, unconfirmed=unconfirmed)
+            if courier.hourly_wage and body.outcome == courier_pb.OFFER_OUTCOME_DECLINED:
+                note_setback(state, offered.job_id, body.courier_id, body.reason)
     _count_for_standing(state, body, len(offer.jobs))
     # A courier who declines is still waiting: the time since the last job keeps counting.
     refresh_courier(state, courier, state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None)
@@ -98,6 +101,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
         if not offered.handed_over:
             job.state = lifecycle.ASSIGNED
+            state.setbacks.pop(job.job_id, None)
             job.assign_time.CopyFrom(offer.first_accept_time if offer.HasField("first_accept_time") else event.time)
         key = job.job_id, courier.courier_id
         if key in state.interrupted and (offered.handed_over or not state.interrupted[key].advance_minor_units):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import set_time, span
+from dispatcher.core.times import micros, set_time, span
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, wanted_us
 from dispatcher.market.state.deadlines import Due
@@ -25,6 +25,11 @@ RESERVED = frozenset({AGREED, CONFIRMING, CONFIRMED})
 def is_reserved(job: job_pb.Job) -> bool:
     """Return whether a courier has agreed to do a scheduled job."""
     return job.state == lifecycle.SCHEDULED and job.reservation.state in RESERVED
+
+
+def is_immediate(state: MarketState, job: job_pb.Job) -> bool:
+    """Return whether a job has been due and in the queue. If it is reserved, it begins as soon as its courier can."""
+    return micros(job.queue_time) >= state.queue_moment(job)
 
 
 def scheduling_of(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPolicy:
@@ -75,7 +80,7 @@ def set_next(state: MarketState, job: job_pb.Job, at_us: int | None) -> None:
 def hold(state: MarketState, job: job_pb.Job) -> None:
     """Add a job to those that its courier has reserved."""
     state.reserved.setdefault(job.reservation.courier_id, {})[job.job_id] = None
-    _update_columns(state, job.reservation.courier_id)
+    update_reserved_columns(state, job.reservation.courier_id)
 
 
 def reopen(state: MarketState, job: job_pb.Job) -> None:
@@ -107,12 +112,13 @@ def drop(state: MarketState, job: job_pb.Job) -> None:
         del held[job.job_id]
         if not held:
             del state.reserved[courier_id]
-        _update_columns(state, courier_id)
+        update_reserved_columns(state, courier_id)
 
 
-def _update_columns(state: MarketState, courier_id: str) -> None:
+def update_reserved_columns(state: MarketState, courier_id: str) -> None:
     """Update the columns of the courier's next reserved pickup."""
-    number = state.courier_index[courier_id]
+    if (number := state.courier_index.get(courier_id)) is None:  # the first shift sets them
+        return
     first = next(iter(reserved_jobs(state, courier_id)), None)
     if first is None:
         state.columns.set_reserved(number, None, 0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.messages import copied
-from dispatcher.core.times import micros, occurred_time, occurred_us, span
+from dispatcher.core.times import micros, occurred_time, occurred_us, span, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, close_stops, open_stops
 from dispatcher.market.shared import reservations
@@ -112,8 +112,21 @@ def end_job(
     state.visits.pop(job_id, None)
     state.patience.pop(job_id, None)
     state.evidence.pop(job_id, None)
+    state.setbacks.pop(job_id, None)
     state.ended.append((state.time_us, job_id))
     return job
+
+
+def note_setback(state: MarketState, job_id: str, courier_id: str, reason: str, *, nobody_there: bool = False) -> None:
+    """Remember for the desk that a courier has handed a job back, or has found nobody at one of its doors."""
+    state.setbacks.pop(job_id, None)
+    state.setbacks[job_id] = events_pb.StopReported(
+        job_id=job_id,
+        courier_id=courier_id,
+        reason=reason,
+        nobody_there=nobody_there,
+        occurred={"time": timestamp(state.time_us)},
+    )
 
 
 def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int | None = None) -> None:
@@ -261,6 +274,8 @@ def push_period(state: MarketState, courier_id: str) -> None:
 
 def exclude_courier(state: MarketState, job_id: str, courier_id: str, *, unconfirmed: bool = False) -> None:
     """Exclude a courier from offers of a job for a time that grows with each repetition."""
+    if courier_id not in state.courier_index:  # rounds know only couriers who have been online
+        return
     couriers = state.exclusions.setdefault(job_id, {})
     wait = next_exclusion(state.policy.offers, couriers.get(courier_id), state.time_us)
     couriers[courier_id] = Exclusion(wait.until_us, wait.times, unconfirmed)

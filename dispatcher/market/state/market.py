@@ -152,6 +152,8 @@ class MarketState:
     reported_late: dict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=dict)
     # (job id, stop id) -> a recent report of another amount than was due, without postings; in order of arrival
     cash_differences: dict[tuple[str, int], events_pb.CashReported] = field(default_factory=dict)
+    # job id -> who has lately handed it back or found nobody there, until that is settled; in order of time
+    setbacks: dict[str, events_pb.StopReported] = field(default_factory=dict)
     # zone name -> courier id -> place; in the order of rank
     zone_queues: dict[str, ZoneQueue] = field(default_factory=dict)
     # courier id -> zone of the queue that the courier is in; follows from zone_queues
@@ -329,6 +331,10 @@ class MarketState:
         if courier_id not in self.couriers:
             raise NotFound("courier", courier_id)
         return self.couriers[courier_id]
+
+    def is_online(self, courier_id: str) -> bool:
+        """Return whether a person is in a shift."""
+        return courier_id in self.couriers and self.couriers[courier_id].state != courier_pb.COURIER_STATE_OFFLINE
 
     def last_position(self, courier_id: str, seen: SeenAt | None) -> types_pb.Position:
         """Return where a courier is: by the phone (``seen``) if that is known, otherwise by the log."""

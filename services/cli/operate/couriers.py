@@ -25,6 +25,7 @@ from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
 from services.cli.operate.finding import sentences_about
 from services.cli.operate.interventions import Batch, Reason, for_couriers, minor_units
+from services.cli.operate.jobs import Accept, Courier, Evidence, Label, Meeting, handover
 from services.cli.output import print_table
 
 courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
@@ -115,6 +116,15 @@ Documents = Annotated[
     list[str] | None,
     typer.Option("--document", metavar="KIND:REFERENCE[:DATE]", help="A valid document and its last day. Repeatable."),
 ]
+
+
+@courier_app.command("hand-over")
+@for_couriers
+def hand_over(
+    batch: Batch, to: Courier, agreed: Evidence, place: Meeting = "", label: Label = "", accept: Accept = None
+) -> None:
+    """Give a courier's whole route to another one, with the goods aboard, and end the shift."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE, **handover(to, agreed, place, label, accept))
 
 
 @courier_app.command("end-shift")

@@ -290,13 +290,17 @@ def hand_over(
     batch: Batch, courier: Courier, agreed: Evidence, place: Meeting = "", label: Label = "", accept: Accept = None
 ) -> None:
     """Give jobs to another courier after the pickup. Each courier is paid for their part, and the fare stays."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB, **handover(courier, agreed, place, label, accept))
+
+
+def handover(courier: str, agreed: str, place: str, label: str, accept: list[str] | None) -> dict[str, Any]:
+    """Return the fields of a request for a handover."""
     if label and not place:
         fail("--label: also set --place", USAGE)
-    batch.intervene(
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB,
-        assignment=_assignment(courier, agreed, accept),
-        handover_place=place_of(place, "--place", label) if place else None,
-    )
+    return {
+        "assignment": _assignment(courier, agreed, accept),
+        "handover_place": place_of(place, "--place", label) if place else None,
+    }
 
 
 @job_app.command()

@@ -106,6 +106,7 @@ POLICY = """\
 # To put a change in force, run: gig policy publish {file} --operator YOUR_ID
 extends = "{preset}"
 name = "{market}"
+market_name = {market_name}
 description = {description}
 time_zone = "{time_zone}"
 
@@ -225,6 +226,7 @@ def policy_text(choices: Choices) -> str:
         city=choices.city,
         preset=choices.kind,
         market=choices.market_id,
+        market_name=json.dumps(choices.city, ensure_ascii=False),
         description=json.dumps(f"{jobs} in {choices.city}.", ensure_ascii=False),
         time_zone=choices.time_zone,
         currency=choices.currency,

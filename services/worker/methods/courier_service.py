@@ -64,7 +64,9 @@ class CourierService:
             jobs = [queries.job(market, job_id) for job_id in accepted if job_id in queries.jobs(market)]
             return pb.AnswerOfferResponse(
                 jobs=[job for job in jobs if courier_id in (job.courier_id, job.reservation.courier_id)],
-                courier=self._served.positions.courier_view(courier_id),
+                courier=self._served.positions.courier_view(courier_id)
+                if courier_id in queries.couriers(market)
+                else None,
             )
 
         return await self._served.submit(command_of(self._served, call), view)
@@ -172,9 +174,17 @@ class CourierService:
         def view(market: Market) -> pb.GetCourierResponse:
             admission = queries.find_admission(market, courier_id)
             violations = queries.admission_problems(market, courier_id, self._served.clock.now())
+            reserved = queries.reserved_jobs(market, courier_id)
+            asked = map(offer_for_courier, queries.reservation_offers(market, courier_id))
             if queries.couriers(market).get(courier_id) is None and courier_id in queries.new_couriers(market):
                 new = pb.Courier(courier_id=courier_id, state=pb.COURIER_STATE_OFFLINE)
-                return pb.GetCourierResponse(courier=new, admission=admission, admission_faults=violations)
+                return pb.GetCourierResponse(
+                    courier=new,
+                    admission=admission,
+                    admission_faults=violations,
+                    reserved_jobs=reserved,
+                    reservation_offers=asked,
+                )
             courier = self._served.positions.courier_view(courier_id)
             offer = queries.offers(market).get(courier.offer_id)
             return pb.GetCourierResponse(
@@ -184,8 +194,9 @@ class CourierService:
                 live_position=self._served.positions.live(courier_id),
                 admission=admission,
                 admission_faults=violations,
-                reserved_jobs=queries.reserved_jobs(market, courier_id),
-                reservation_offers=map(offer_for_courier, queries.reservation_offers(market, courier_id)),
+                reserved_jobs=reserved,
+                reservation_offers=asked,
+                meetings=queries.meetings(market, courier_id),
             )
 
         if call.caller.role == COURIER:

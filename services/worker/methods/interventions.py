@@ -79,7 +79,14 @@ MAX_ITEMS, TOGETHER = 500, 20
 MAX_JOBS = 100
 ADJUST_PAY, REFUND = transparency_pb.INTERVENTION_KIND_ADJUST_PAY, transparency_pb.INTERVENTION_KIND_REFUND
 END_SHIFT = transparency_pb.INTERVENTION_KIND_END_SHIFT
-_ABOUT_COURIERS = frozenset({transparency_pb.INTERVENTION_KIND_SEND_NOTICE, END_SHIFT, ADJUST_PAY})
+_ABOUT_COURIERS = frozenset(
+    {
+        transparency_pb.INTERVENTION_KIND_SEND_NOTICE,
+        transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE,
+        END_SHIFT,
+        ADJUST_PAY,
+    }
+)
 
 
 async def intervene_in_each(served: ServedMarket, call: Call[pb.InterveneRequest]) -> pb.InterveneResponse:

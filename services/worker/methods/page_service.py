@@ -56,6 +56,11 @@ class PageService:
     async def get_map_zones(self, _call: Call[pb.GetMapZonesRequest]) -> pb.GetMapZonesResponse:
         return pb.GetMapZonesResponse(geojson=queries.zones_geojson(self._served.market))
 
+    async def get_job_numbers(self, call: Call[pb.GetJobNumbersRequest]) -> pb.GetJobNumbersResponse:
+        served, job_ids = self._served, call.request.job_ids
+        numbers = await lookups.job_numbers(await served.current_tables(), served.market_id, job_ids)
+        return pb.GetJobNumbersResponse(numbers=[numbers.get(job_id, 0) for job_id in job_ids])
+
     async def watch_activity(
         self, call: Call[pb.WatchActivityRequest]
     ) -> AsyncGenerator[pb.WatchActivityResponse, None]:

@@ -90,8 +90,10 @@ class Connection:
 
     def _state(self, market: Market) -> tuple[pb.Welcome, pb.ConnectResponse | None]:
         """Return the courier's state, and the open offer as the message that announced it."""
+        reserved = queries.reserved_jobs(market, self._courier_id)
+        asked = map(offer_for_courier, queries.reservation_offers(market, self._courier_id))
         if self._courier_id not in queries.couriers(market):
-            return pb.Welcome(), None
+            return pb.Welcome(reserved_jobs=reserved, reservation_offers=asked), None
         courier = self._served.positions.courier_view(self._courier_id)
         jobs = [queries.job(market, job_id) for job_id in courier.job_ids]
         offer, message = queries.offers(market).get(courier.offer_id), None
@@ -104,8 +106,8 @@ class Connection:
             courier=courier,
             jobs=jobs,
             live_position=live_position,
-            reserved_jobs=queries.reserved_jobs(market, self._courier_id),
-            reservation_offers=map(offer_for_courier, queries.reservation_offers(market, self._courier_id)),
+            reserved_jobs=reserved,
+            reservation_offers=asked,
         )
         return welcome, message
 

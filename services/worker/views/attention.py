@@ -16,7 +16,7 @@ from dispatcher.explain.timeline.jobs import reports
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.parameters import position_limit_us
 from gig.v1 import oversight_service_pb2 as pb
-from gig.v1.events_pb2 import StopReport
+from gig.v1.events_pb2 import StopReport, StopReported
 from services.runtime.steps import Steps
 from services.worker.dispatch.set_aside import Incident
 from services.worker.host.served_market import ServedMarket
@@ -39,6 +39,12 @@ LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
 STALE_POSITION = pb.ATTENTION_KIND_STALE_POSITION
 # The largest number of stale positions in the list. The metric counts all of them.
 MAX_STALE = 1_000
+SENTENCES = {
+    pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient, and decide.",
+    pb.ATTENTION_KIND_HANDED_BACK: "{jobs}: handed back by {courier}. Choose a courier, or leave it to matching.",
+    pb.ATTENTION_KIND_COURIER_WAITS: "{jobs}: {courier} waits at a stop. Call the courier, or the person there.",
+    pb.ATTENTION_KIND_AWAITS_COURIER: "{jobs}: {courier} has not begun it. Ask them to go online and confirm it.",
+}
 
 
 def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
@@ -76,10 +82,15 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
         *_unconfirmed(sources.served.market),
         *_stuck_jobs(sources),
         *_lost_jobs(sources.served),
+        *_setbacks(sources.served.market),
     ]
     yield from found
     # One item for each job: the most urgent one.
     listed = {job_id for item in found for job_id in (item.subject, *item.job_ids)}
+    for item in _waits_for_people(sources):
+        if item.subject not in listed:
+            listed.add(item.subject)
+            yield item
     yield from late_jobs(sources, listed)
     yield from long_waits(sources, listed)
     yield from _reports(sources.served.market)
@@ -149,6 +160,42 @@ def _lost_jobs(served: ServedMarket) -> Iterator[pb.AttentionItem]:
         )
 
 
+def _setbacks(market: Market) -> Iterator[pb.AttentionItem]:
+    """Yield an item for each closed door, and one for all jobs that a courier has handed back for the same reason."""
+    groups: dict[tuple[str, str, str], list[StopReported]] = {}
+    for one in queries.setbacks(market):
+        groups.setdefault((one.courier_id, one.reason, one.job_id if one.nobody_there else ""), []).append(one)
+    for first, *others in groups.values():
+        kind = pb.ATTENTION_KIND_NOBODY_THERE if first.nobody_there else pb.ATTENTION_KIND_HANDED_BACK
+        job_ids = [one.job_id for one in (first, *others)]
+        yield _of_jobs(market, kind, job_ids, first.courier_id, micros(first.occurred.time), first.reason)
+
+
+def _waits_for_people(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    market, now_us = sources.served.market, sources.served.clock.now()
+    for job, since_us in queries.long_stays(market, now_us - sources.limits.long_wait_us):
+        yield _of_jobs(market, pb.ATTENTION_KIND_COURIER_WAITS, [job.job_id], job.courier_id, since_us)
+    for job in queries.awaiting_jobs(market):
+        courier_id = job.reservation.courier_id
+        yield _of_jobs(market, pb.ATTENTION_KIND_AWAITS_COURIER, [job.job_id], courier_id, micros(job.queue_time))
+
+
+def _of_jobs(
+    market: Market, kind: pb.AttentionKind, job_ids: list[str], courier_id: str, since_us: int, reason: str = ""
+) -> pb.AttentionItem:
+    words = Narrator(market)
+    return pb.AttentionItem(
+        id=market.derived_id("jobs", str(kind), job_ids[0], str(since_us)),
+        kind=kind,
+        subject=job_ids[0],
+        job_ids=job_ids,
+        courier_id=courier_id,
+        since=timestamp(since_us),
+        reason=reason,
+        sentence=SENTENCES[kind].format(jobs=words.jobs(job_ids), courier=words.named(courier_id, "courier")),
+    )
+
+
 def _reports(market: Market) -> Iterator[pb.AttentionItem]:
     for late in queries.late_reports(market):
         advice = "This report came after the job or its stop had left the courier: accept it or refuse it."
@@ -169,6 +216,7 @@ def _of_reports(
         job_id=job_id,
         courier_id=first.courier_id,
         since=first.time,
+        reason=first.cash.reason,
         sentence=f"{advice} {reports(reported, Narrator(market))}",
     )
 
@@ -228,7 +276,11 @@ URGENCY = complete(
         # Somebody or something is on board.
         pb.ATTENTION_KIND_LOST_CONTACT: 3,
         pb.ATTENTION_KIND_LATE_REPORT: 3,
+        pb.ATTENTION_KIND_NOBODY_THERE: 3,
         # A client waits.
+        pb.ATTENTION_KIND_HANDED_BACK: 4,
+        pb.ATTENTION_KIND_COURIER_WAITS: 4,
+        pb.ATTENTION_KIND_AWAITS_COURIER: 6,
         pb.ATTENTION_KIND_STUCK_JOB: 4,
         pb.ATTENTION_KIND_UNCONFIRMED: 4,
         pb.ATTENTION_KIND_PROPOSAL: 5,
@@ -236,7 +288,7 @@ URGENCY = complete(
         pb.ATTENTION_KIND_LONG_WAIT: 6,
         pb.ATTENTION_KIND_ROUTER_DOWN: 7,
         pb.ATTENTION_KIND_REVIEW_DUE: 8,
-        pb.ATTENTION_KIND_CASH_DIFFERENCE: 8,
+        pb.ATTENTION_KIND_CASH_DIFFERENCE: 4,
         pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,
         pb.ATTENTION_KIND_STALE_POSITION: 10,
     },

@@ -87,6 +87,7 @@ def picture(moment: Moment, found: Sequence[Mapping[str, Any]]) -> dict[str, Any
     records, policy, waits = reading.records, reading.records.policy, reading[ClientWaits]
     return {
         "market": moment.market.market_id,
+        "market_name": queries.policy(moment.market).market_name,
         "time": moment.time_us / SECOND,
         "speed": moment.speed,
         "accepting": moment.accepting,

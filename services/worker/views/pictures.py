@@ -145,6 +145,7 @@ def rows(items: Sequence[pb.AttentionItem]) -> list[dict[str, Any]]:
             "job": item.job_id,
             "jobIds": item.job_ids[:],
             "courier": item.courier_id,
+            "reason": item.reason,
         }
         for item in items
     ]

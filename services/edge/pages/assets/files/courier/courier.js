@@ -2,6 +2,7 @@
 
 import * as device from "/assets/courier/device.js";
 import { missedCard } from "/assets/courier/follow_ups.js";
+import { meetingNotices } from "/assets/courier/meetings.js";
 import {
   act,
   answers,
@@ -26,6 +27,7 @@ import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
 import { hoursText } from "/assets/shared/timesheet.js";
+import { isSilent, ring } from "/assets/shared/sound.js";
 
 const { state, link } = shift;
 const problem = $("problem");
@@ -214,7 +216,7 @@ function drawAlerts(isOnline) {
       (device.place.problem
         ? warning(device.place.problem)
         : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
-    isOnline && device.isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
+    isOnline && isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
     isOnline && shift.isClosing() && warning(gettext("Your shift ends with your last job.")),
     ...older,
   );
@@ -282,7 +284,7 @@ let announced = null;
 /** Ring and scroll to the top when something new needs the courier's attention. */
 function announce(ids) {
   if (announced && ids.some((id) => !announced.includes(id))) {
-    device.ring();
+    ring();
     scrollTo(0, 0);
     $("alerts").scrollTo(0, 0);
     problem.textContent = "";
@@ -316,6 +318,7 @@ function draw() {
   show(
     "question",
     question && [question.id, hasAnswers, () => question.create(hasAnswers)],
+    ...meetingNotices(state.work),
     ...toConfirm.map(reserved),
     ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]),
   );
@@ -365,7 +368,7 @@ function tick() {
   draw();
   recordPosition();
   if (++ticks % TURN_S) return;
-  if (state.work && !link.isAway && openQuestion(state.work)) device.ring();
+  if (state.work && !link.isAway && openQuestion(state.work)) ring();
   if (link.isAway || !link.hasStream || outbox.entries.length || (shift.isOnShift() && ticks % AT_REST_S === 0))
     shift.sync();
 }

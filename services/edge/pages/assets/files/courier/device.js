@@ -1,4 +1,4 @@
-// The phone: its position, its screen, and its sound.
+// The phone: its position and its screen.
 import { gettext } from "/assets/shared/language.js";
 
 // --- the position
@@ -66,38 +66,4 @@ export function navigationTo({ latitude = 0, longitude = 0 }) {
   return /Android/.test(navigator.userAgent)
     ? `geo:${to}?q=${to}`
     : `https://www.openstreetmap.org/directions?route=;${to}`;
-}
-
-// --- sound
-
-const NOTES_HZ = [880, 1175, 1568];
-const NOTE_S = 0.16;
-let audio = null;
-
-// Browsers play sound only after a tap or a key.
-for (const name of ["click", "keydown"])
-  addEventListener(
-    name,
-    () => {
-      audio ??= new AudioContext();
-      audio.resume();
-    },
-    { capture: true },
-  );
-export const isSilent = () => !audio;
-
-/** Play three notes, and vibrate. */
-export function ring() {
-  if (!audio) return;
-  navigator.vibrate?.([250, 100, 250]);
-  if (audio.state !== "running") return;
-  for (const [index, frequency] of NOTES_HZ.entries()) {
-    const start = audio.currentTime + index * NOTE_S;
-    const note = new OscillatorNode(audio, { frequency, type: "triangle" });
-    const volume = new GainNode(audio);
-    volume.gain.setValueAtTime(0.7, start).exponentialRampToValueAtTime(0.01, start + 2 * NOTE_S);
-    note.connect(volume).connect(audio.destination);
-    note.start(start);
-    note.stop(start + 2 * NOTE_S);
-  }
 }

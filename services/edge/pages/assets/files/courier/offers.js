@@ -252,7 +252,7 @@ export function changeCard({ number, change }, hasAnswers) {
 export function reservationOfferCard(offer) {
   const [job] = offer.jobs;
   return question(
-    gettext("Reserve a job for {time}?", { time: shortTime(job.pickupAfter) }),
+    gettext("Reserve a job for {time}?", { time: shortTime(job.pickupAfter ?? offer.makeTime) }),
     offer.expireTime,
     payText(offer.pay),
     ...answersInCard(offer),
@@ -266,7 +266,7 @@ export const needsConfirmation = (job) => job.reservation.state === "RESERVATION
 export function reservationCard(job) {
   const { jobId, number, stops, pay, reservation } = job;
   const problem = errorLine();
-  const title = gettext("Job #{number} at {time}", { number, time: shortTime(stops[0].after) });
+  const title = gettext("Job #{number} at {time}", { number, time: shortTime(stops[0].after ?? job.placeTime) });
   const giveBack = () =>
     confirmAction(gettext("Give back"), gettext("Job #{number} then goes to other couriers.", { number }), () =>
       act("GiveBackReservation", { jobId }),

@@ -17,23 +17,19 @@ const WATCH_MS = 500;
 if (new URLSearchParams(location.search).has("watch")) sessionStorage.setItem("watch", "1");
 /** After ?watch in its address, this tab only shows the work that another app does, such as a simulated courier's. */
 export const isWatching = Boolean(sessionStorage.getItem("watch"));
-// How many numbers of jobs the phone remembers, for notices about jobs that have ended.
-const NUMBERS = 50;
 // Raise it when the page can no longer read the work that an earlier version has kept on the phone.
 const FORMAT = 2;
 // Without the id of a stop, these steps are about the first stop, and the others about the last one.
 const PICKUP_STEPS = ["PROGRESS_STEP_ARRIVED", "PROGRESS_STEP_PICKED_UP"];
 
 /**
- * `work`: the response of GetCourier. `behindMs`: how far the phone's clock is behind the server's. `numbers`: [id,
- * number] of recent jobs.
+ * `work`: the response of GetCourier. `behindMs`: how far the phone's clock is behind the server's.
  */
 export const state = {
   work: null,
   policy: null,
   earnings: null,
   notices: [],
-  numbers: [],
   behindMs: 0,
   resumeToken: "",
   lastReceived: "0",
@@ -150,10 +146,7 @@ async function showNotice({ text, decisionId, device, waitingReportJobId: job })
     : text;
   const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
   if (sentence === "You are offline now.") return; // showLosses says it, unless the courier has asked for it
-  const readable = state.numbers.reduce(
-    (all, [jobId, number]) => all.replaceAll(jobId, `#${number}`),
-    sentence.replace(/ To [^.]*call ContestDecision\.$/, ""),
-  );
+  const readable = sentence.replace(/ To [^.]*call ContestDecision\.$/, "");
   notify(readable, "info", decisionId);
 }
 
@@ -262,11 +255,7 @@ async function readState() {
     state.behindMs = (epoch(work.livePosition.time) + seconds(work.livePosition.age)) * 1000 - Date.now();
   await labelHandovers(work.jobs ?? []);
   if (!isWatching) showLosses(work, sent);
-  const jobs = [...(work.jobs ?? []), ...(work.reservedJobs ?? [])];
-  Object.assign(state, {
-    work,
-    numbers: [...new Map([...state.numbers, ...jobs.map(({ jobId, number }) => [jobId, number])])].slice(-NUMBERS),
-  });
+  state.work = work;
   market.time = now();
   await outbox.saveState(state, sent);
   for (const { offerId, interventionDecisionId } of [work.offer ?? [], work.reservationOffers ?? []].flat()) {

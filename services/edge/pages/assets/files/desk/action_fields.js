@@ -154,7 +154,7 @@ export function notice() {
 const OTHER = " ";
 
 /** A courier: the candidates with their added time, the other couriers of the list, or any other by id. */
-function courierChoice({ jobs: [job], courierId = "", candidates = [] }) {
+function courierChoice({ courier, jobs: [job] = [courier], courierId = "", candidates = [] }) {
   const added = new Map(
     candidates
       .filter((one) => !one.errorReason)

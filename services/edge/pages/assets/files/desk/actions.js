@@ -1,4 +1,5 @@
 // What an operator can do to jobs, couriers, clients, accounts and zones, and the usual reasons.
+
 import { openAction } from "/assets/desk/action_dialog.js";
 import {
   adjustment,
@@ -18,6 +19,7 @@ import {
   secondAttempt,
   settlement,
 } from "/assets/desk/action_fields.js";
+import { jobsOf } from "/assets/desk/attention.js";
 import { numberOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/panel.js";
 import { openEditForm, openOrderForm } from "/assets/orders/form.js";
@@ -25,6 +27,7 @@ import { cashHeld } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
+import { jobNumber, nameOf } from "/assets/shared/names.js";
 import { FOLLOW_UPS, hasOnlyFollowUps, missedStops } from "/assets/shared/stops.js";
 
 const TAKEN = ["ASSIGNED", "AT_PICKUP"];
@@ -170,7 +173,20 @@ const ADMIT_COURIER = {
 };
 const SEND_NOTICE = { name: gettext("Send a notice"), fields: notice, reasons: [gettext("Information for the shift")] };
 const END_SHIFT = { name: gettext("End the shift"), reasons: [COURIER_ASKED, NO_CONTACT] };
+const HAND_OVER_ROUTE = {
+  name: gettext("Give the route to another courier"),
+  fields: handover,
+  reasons: [gettext("The courier cannot go on"), BREAKDOWN, NO_CONTACT],
+};
+const MARK_RESOLVED = {
+  name: gettext("Mark as resolved"),
+  reasons: [gettext("Cleared up by phone"), gettext("Nothing needs to be done")],
+};
 const COURIER_ACTIONS = {
+  HAND_OVER_ROUTE: {
+    ...HAND_OVER_ROUTE,
+    possible: ({ courier, reservedJobs }) => courier.jobIds || courier.offerId || reservedJobs,
+  },
   HAND_IN_CASH: {
     name: gettext("Cash handed in"),
     method: "SettleAccount",
@@ -283,8 +299,8 @@ function possibleActions(about, only = null) {
  * ``about``: its `title`, and {jobs}, {tour, jobs}, {courier, admission, balance}, {couriers}, {client, status},
  * {account} or {zone, pause, waiting}.
  */
-export const actionButtons = (about) =>
-  possibleActions(about).map(({ kind, name, open }) =>
+export const actionButtons = (about, only = null) =>
+  possibleActions(about, only).map(({ kind, name, open }) =>
     button(name, open, { class: kind === "CANCEL_JOB" ? "small danger" : "small" }),
   );
 
@@ -293,6 +309,32 @@ export async function giveProposed({ jobIds, courierId, name }) {
   if (jobIds.length === 1) return giveJob(jobIds[0], courierId);
   const { job } = await ask("JobService/GetJob", { jobId: jobIds[0] });
   possibleActions({ title: name, tour: { jobIds }, jobs: [job], courierId })[0]?.open();
+}
+
+/** Return the buttons that settle an item of the attention list. ``about``: its job. */
+export function settlingButtons(need, about) {
+  const { TRY_AGAIN, RETURN_GOODS } = JOB_ACTIONS;
+  const [{ courierId, state }] = about.jobs;
+  const jobIds = jobsOf(need);
+  const all = { ...about, title: jobIds.map(jobNumber).join(" "), jobs: jobIds.map((jobId) => ({ jobId, state })) };
+  const tour = jobIds.length > 1 && someIn(WAITING)(about) && { jobIds };
+  switch (need.kind) {
+    case "nobody_there":
+      return actionButtons(about, { TRY_AGAIN, RETURN_GOODS, MARK_RESOLVED });
+    case "handed_back":
+      return [
+        ...actionButtons({ ...all, tour }, tour ? TOUR_ACTIONS : CHOICES_OF_COURIER),
+        ...actionButtons(all, { MARK_RESOLVED }),
+      ];
+    case "awaits_courier":
+      return actionButtons(about, CHOICES_OF_COURIER);
+    case "lost_contact":
+      return actionButtons({ title: nameOf(courierId), courier: { courierId } }, { HAND_OVER_ROUTE });
+    case "cash_difference":
+      return actionButtons(about, { MARK_RESOLVED });
+    default:
+      return [];
+  }
 }
 
 /** Ask for the confirmation that a job goes to a courier, in the way that its state allows. */

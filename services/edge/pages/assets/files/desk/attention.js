@@ -1,8 +1,10 @@
 // What needs attention: the state of the market in the bar, and the kinds of items that the job list shows first.
+
 import { setNeeds } from "/assets/desk/board.js";
-import { $ } from "/assets/shared/elements.js";
+import { $, el } from "/assets/shared/elements.js";
 import { capital, words } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
+import { ring } from "/assets/shared/sound.js";
 
 // By kind of item: its name, what its subject is, and its tone.
 const KINDS = {
@@ -12,6 +14,10 @@ const KINDS = {
   lost_contact: [gettext("no contact"), "job", "bad"],
   late_report: [gettext("late report"), "job", "bad"],
   cash_difference: [gettext("cash differs"), "job", "warn"],
+  nobody_there: [gettext("nobody there"), "job", "bad"],
+  handed_back: [gettext("handed back"), "job", "bad"],
+  courier_waits: [gettext("courier waits"), "job", "warn"],
+  awaits_courier: [gettext("waits for its courier"), "job", "warn"],
   stuck_job: [gettext("stuck"), "job", "bad"],
   unconfirmed: [gettext("not confirmed"), "job", "bad"],
   proposal: [gettext("proposed"), "job", "warn"],
@@ -33,6 +39,9 @@ export function describeNeed({ kind, subject, job, courier }) {
   const [name, about, tone] = KINDS[kind] ?? [words(kind), "", "warn"];
   return { name, tone, target: about ? { kind: about, id: subject } : namedBy(job, courier) };
 }
+
+/** Return the ids of the jobs that an item is about. A tour that is handed back has several. */
+export const jobsOf = ({ subject, jobIds }) => (jobIds.length ? jobIds : [subject]);
 
 function namedBy(job, courier) {
   if (job) return { kind: "job", id: job };
@@ -58,15 +67,31 @@ function stateOf({ jobs, couriers, accepting, attention }) {
 }
 
 /** Show the state in the bar, and in the title of the page, which operators see from other tabs of the browser. */
-function showState(sentence, tone) {
+function showState(sentence, tone, count = 0) {
   if ($("state").textContent !== sentence) $("state").textContent = sentence;
   $("state").className = `badge ${tone}`;
-  document.title = tone === "good" ? TITLE : `⚠ ${capital(sentence)} – ${TITLE}`;
+  document.title = tone === "good" ? TITLE : `⚠ ${count ? `(${count})` : capital(sentence)} – ${TITLE}`;
 }
 
 export const showLostServer = () => showState(gettext("no data from the server"), "bad");
 
+/** Add the choice of a sound to the menu. The browser remembers it. */
+export function offerSound() {
+  const onchange = ({ target }) => {
+    localStorage.deskSound = target.checked ? "on" : "";
+    if (target.checked) ring();
+  };
+  const box = el("input", { type: "checkbox", checked: Boolean(localStorage.deskSound), onchange });
+  $("who").before(el("label", { class: "check" }, box, gettext("Sound for new problems")));
+}
+
+// The ids of the items in the last picture.
+let announced = null;
+
 export function showAttention(picture) {
-  showState(...stateOf(picture));
+  const ids = (picture.needs ?? []).map(({ id }) => id);
+  if (localStorage.deskSound && announced && ids.some((id) => !announced.includes(id))) ring();
+  announced = ids;
+  showState(...stateOf(picture), total(picture.attention));
   setNeeds(picture.needs ?? []);
 }

@@ -1,7 +1,9 @@
 // The board: jobs by state and couriers online, as OperationsService/WatchBoard streams them.
+
 import { ask, RETRY_MS, stream } from "/assets/shared/calls.js";
 import { button, el } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
+import { nameOf, names } from "/assets/shared/names.js";
 import { stopName } from "/assets/shared/stops.js";
 
 const PAGE = 50;
@@ -21,7 +23,6 @@ export const board = {
   isLoaded: false,
 };
 
-const names = new Map();
 const listeners = [];
 let watching = null;
 let isWanted = false;
@@ -44,7 +45,7 @@ export const loadNames = (ids) =>
       ),
   );
 
-export const nameOf = (personId) => names.get(personId) || personId;
+export { nameOf };
 export const clientOf = (job) => job.clientName || nameOf(job.clientId);
 /** The first part of a stop's address, without district and city. */
 export const shortName = (stop) =>
@@ -65,7 +66,8 @@ const notify = () => {
 };
 
 /** What identifies an item that needs attention. The sentence of a late report grows with each further report. */
-export const needVersion = ({ id, kind, sentence }) => (kind === "late_report" ? id + sentence : id);
+export const needVersion = ({ id, kind, sentence }) =>
+  ["late_report", "handed_back"].includes(kind) ? id + sentence : id;
 
 export function setNeeds(needs) {
   const key = (items) => items.map(needVersion).join();

@@ -1,6 +1,7 @@
 // The dispatch desk: its tabs, and the picture of the market that arrives about once a second.
+
 import { linkTo, onChoice } from "/assets/desk/address.js";
-import { showAttention, showLostServer } from "/assets/desk/attention.js";
+import { offerSound, showAttention, showLostServer } from "/assets/desk/attention.js";
 import { followBoard, refreshBoard } from "/assets/desk/board.js";
 import { startCourierList } from "/assets/desk/courier_list.js";
 import { showForecast } from "/assets/desk/forecast/panel.js";
@@ -17,12 +18,13 @@ import { showMonth } from "/assets/month/month.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
 import { seriesButton } from "/assets/orders/series.js";
-import { feed } from "/assets/shared/calls.js";
+import { ask, feed } from "/assets/shared/calls.js";
 import { $, badge, button, onThemeChange } from "/assets/shared/elements.js";
 import { clockTime, number, useTimeZone } from "/assets/shared/formats.js";
 import { readIfAllowed, startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+import { withNames } from "/assets/shared/names.js";
 
 // Without a token, a development server shows counts and measures. Those who may read the measures may read the feed.
 const catalogue = () => readIfAllowed("/live/catalogue");
@@ -95,7 +97,7 @@ function showPresent(picture) {
   market.currency = { code: picture.currency, digits: picture.currency_digits };
   market.time = picture.time;
   useTimeZone(picture.time_zone);
-  $("market-name").textContent = picture.market;
+  $("market-name").textContent = picture.market_name || picture.market;
   $("clock").textContent = `${clockTime(picture.time)}${picture.speed === 1 ? "" : ` (${number(picture.speed)}×)`}`;
   Object.assign(reviewCount, { textContent: number(picture.reviews), hidden: !picture.reviews });
   for (const option of document.querySelectorAll("option:is([value=surge], [value=surge_override])"))
@@ -116,6 +118,7 @@ function startDispatching() {
     button(gettext("Import"), () => openImport({ onImported: refreshBoard }), { icon: "upload" }),
     seriesButton("", refreshBoard),
   );
+  offerSound();
   startSearch();
   startJobList();
   startCourierList();
@@ -130,10 +133,17 @@ function startDispatching() {
 followBoard(isOperator);
 // Times and amounts need the market's time zone and currency, which the first picture has.
 await new Promise((resolve) => {
-  const receive = ({ picture }) => {
+  const show = async ({ picture }) => {
     map.addShapes(JSON.parse(picture.outlinesJson));
-    showPresent(JSON.parse(picture.json));
+    const parsed = JSON.parse(picture.json);
+    if (seesPeople) await withNames([parsed.needs, parsed.decisions], ask);
+    showPresent(parsed);
     resolve();
+  };
+  // Pictures keep their order, also if one waits for the numbers of jobs.
+  let turn = Promise.resolve();
+  const receive = (response) => {
+    turn = turn.then(() => show(response)).catch(reportError);
   };
   feed(seesPeople ? "PageService/WatchPicture" : "PageService/WatchPublicPicture", {}, receive, showLostServer);
 });

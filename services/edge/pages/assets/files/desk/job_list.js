@@ -1,12 +1,14 @@
 // The jobs by state. What needs attention comes first.
+
 import { chosenId, linkTo, onChoice } from "/assets/desk/address.js";
-import { describeNeed } from "/assets/desk/attention.js";
+import { describeNeed, jobsOf } from "/assets/desk/attention.js";
 import { board, clientOf, nameOf, numberOf, onBoard, shortName, showMore } from "/assets/desk/board.js";
 import { proposalFor, proposalLine } from "/assets/desk/proposals.js";
 import { $, badge, el, icon, showItems } from "/assets/shared/elements.js";
 import { distance, epoch, jobState, moment, number, shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+import { jobNumber } from "/assets/shared/names.js";
 import { BETWEEN, dropoffOf, missedStops, routeOf, stopFailure } from "/assets/shared/stops.js";
 
 const TITLES = {
@@ -32,7 +34,8 @@ function isLate({ promiseTime, courier, endTime }) {
 /** The time that matters in a job's row: its end, the pickup of a scheduled job, or its promise. */
 function timeOf({ state, stops, promiseTime, endTime }) {
   if (endTime) return shortTime(endTime);
-  if (state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(stops[0].after) });
+  if (state === "JOB_STATE_SCHEDULED" && stops[0].after)
+    return gettext("from {time}", { time: shortTime(stops[0].after) });
   return promiseTime ? gettext("by {time}", { time: shortTime(promiseTime) }) : "";
 }
 
@@ -73,6 +76,7 @@ export function jobRow({
   isChosen,
   isRelated,
   proposal,
+  note,
 }) {
   const origin = [client, from, stops && ngettext("{count} more stop", "{count} more stops", stops)]
     .filter(Boolean)
@@ -88,6 +92,7 @@ export function jobRow({
       el("time", { class: late && !eta ? "error" : "quiet" }, time),
     ),
     el("span", { class: "line" }, el("span", { class: "cut quiet" }, origin), label && badge(...label)),
+    note ? el("span", {}, note) : null,
     courier &&
       el(
         "span",
@@ -120,12 +125,20 @@ function needRow({ name, tone, target, subject, since, sentence }) {
   return el("li", {}, target ? linkTo(target.kind, target.id, ...parts) : el("div", {}, ...parts));
 }
 
+/** Who has handed back which jobs, and the courier's own words. */
+function noteOf(need) {
+  const jobs = need.kind === "handed_back" && need.jobIds.length > 1 && jobsOf(need).map(jobNumber).join(" ");
+  const name = ["handed_back", "awaits_courier"].includes(need.kind) && nameOf(need.courier);
+  return [jobs, name, need.reason].filter(Boolean).join(" · ");
+}
+
 /** Return the items that need attention, with a link to act on all that have the same problem. */
 function needItems() {
   const needs = board.needs.map((need) => ({ ...need, ...describeNeed(need) }));
-  const items = needs.map(({ id, name, tone, target, since, sentence }) => {
+  const items = needs.map((need) => {
+    const { id, name, tone, target, since, sentence } = need;
     const job = target?.kind === "job" && board.jobs.get(target.id);
-    if (job) return { ...jobItem(job, [name, tone]), proposal: proposalFor(job.jobId) };
+    if (job) return { ...jobItem(job, [name, tone]), proposal: proposalFor(job.jobId), note: noteOf(need) };
     const isPerson = ["courier", "account"].includes(target?.kind);
     return {
       id,
@@ -146,7 +159,8 @@ function needItems() {
     ids: found.map(({ target }) => target.id),
     name: found[0].name,
   }));
-  return [[...new Map(items.map((item) => [item.id, item])).values()], together];
+  // A job with several problems shows the most urgent one.
+  return [items.filter((item) => item === items.find(({ id }) => id === item.id)), together];
 }
 
 const togetherRow = ({ kind, ids, name }) =>
@@ -243,7 +257,7 @@ function drawGroup({ kind, jobIds = [], count = 0 }, listed) {
 function draw() {
   if (!board.isLoaded || "dragging" in document.body.dataset) return; // the row must stay under the pointer
   const [needs, together] = needItems();
-  const listed = new Set(needs.map(({ id }) => id));
+  const listed = new Set([...needs.map(({ id }) => id), ...board.needs.filter(({ kind }) => kind === "handed_back").flatMap(jobsOf)]);
   showGroup("ATTENTION", [...needs, ...together], number(needs.length));
   showGroup("TOURS", board.tours.map(tourItem), number(board.tours.length));
   for (const group of board.groups) drawGroup(group, listed);

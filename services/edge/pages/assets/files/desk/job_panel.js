@@ -1,8 +1,8 @@
 // The panel about a job: its stops, its courier and why, the best candidates, its money and its history.
 import { openAction } from "/assets/desk/action_dialog.js";
-import { actionButtons, giveJob, hasCandidates } from "/assets/desk/actions.js";
+import { actionButtons, giveJob, hasCandidates, settlingButtons } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
-import { describeNeed } from "/assets/desk/attention.js";
+import { describeNeed, jobsOf } from "/assets/desk/attention.js";
 import { board, clientOf, learnNames, loadNames, nameOf, numberOf, tourWith } from "/assets/desk/board.js";
 import { jobItem, jobRow, tourItem } from "/assets/desk/job_list.js";
 import { historyPart, part, phoneLink, showChanges } from "/assets/desk/panel.js";
@@ -129,18 +129,12 @@ async function whyThisCourier(job, decisionId) {
   const found = (await ask("TransparencyService/ExplainDecision", { decisionId })).decision;
   const others = found.offer?.reason?.alternatives ?? [];
   await loadNames([found.personId, ...others.map(({ courierId }) => courierId)]);
-  for (const other of others) {
-    other.courierId = nameOf(other.courierId);
-    if (!other.chosenForJobId) continue;
-    const chosenFor = board.jobs.get(other.chosenForJobId);
-    other.chosenForJobId = chosenFor ? numberOf(chosenFor) : "another job";
-  }
   if (others.length) {
     others.push({
-      courierId: nameOf(found.personId),
+      courierId: found.personId,
       cost: found.offer.reason.cost,
       pickupDuration: found.offer.pickupDuration,
-      chosenForJobId: numberOf(job),
+      chosenForJobId: job.jobId,
     });
     others.sort((one, other) => (one.cost ?? 0) - (other.cost ?? 0));
   }
@@ -157,7 +151,7 @@ async function whyThisCourier(job, decisionId) {
     );
   openDialog(
     gettext("Why this courier?"),
-    explained({ ...found, personId, sentence, jobId: numberOf(job) }).toSpliced(1, 0, how),
+    explained({ ...found, personId, sentence, jobId: job.jobId }).toSpliced(1, 0, how),
   );
 }
 
@@ -274,13 +268,24 @@ async function showTrackingLink({ jobId }) {
 
 // --- the panels
 
-/** Create a notice if a job or courier needs attention. */
-export function needNotice(id) {
-  const need = board.needs.find(({ subject, kind }) => subject === id && !["late_report", "proposal"].includes(kind));
-  if (!need) return null;
-  const { name, tone } = describeNeed(need);
-  const since = gettext("since {time}", { time: moment(need.since, false) });
-  return el("p", { class: `notice ${tone}`, id: "subject-need" }, el("strong", {}, capital(name)), " ", since);
+/** Create a notice for each problem of a job or courier. ``about``: the job, as for its actions. */
+export function needNotice(id, about = null) {
+  const needs = board.needs.filter(
+    (need) => jobsOf(need).includes(id) && !["late_report", "proposal"].includes(need.kind),
+  );
+  const notices = needs.map((need) => {
+    const { name, tone } = describeNeed(need);
+    const since = gettext("since {time}", { time: moment(need.since, false) });
+    const buttons = about ? settlingButtons(need, about) : [];
+    return el(
+      "div",
+      { class: `notice stack ${tone}` },
+      el("p", {}, el("strong", {}, capital(name)), " ", since),
+      line("", nameOf(need.courier), need.reason && el("q", {}, need.reason)),
+      buttons.length > 0 && el("div", { class: "buttons" }, ...buttons),
+    );
+  });
+  return needs.length ? el("div", { class: "stack", id: "subject-need" }, ...notices) : null;
 }
 
 /** Show what a courier has reported after the job had left them, with the buttons that decide about it. */
@@ -342,7 +347,7 @@ export async function jobPanel(jobId) {
     parts: [
       line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.reference),
       await proposalNotice(jobId),
-      needNotice(jobId),
+      needNotice(jobId, { title, jobs: [job], candidates }),
       ...board.needs
         .filter(({ subject, kind }) => subject === jobId && kind === "late_report")
         .map((need) => lateReport(job, need)),

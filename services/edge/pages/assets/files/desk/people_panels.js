@@ -38,6 +38,9 @@ const PAGE = 12;
 const actions = (about, ...more) => el("div", { class: "buttons", id: "actions" }, ...actionButtons(about), ...more);
 const listJobs = async (filter) => (await ask("OperationsService/ListJobs", { filter, pageSize: PAGE })).jobs ?? [];
 
+/** Commands need the id of a person, so it shows on request. */
+const idFact = (personId) => [gettext("id"), el("details", {}, el("summary", {}, gettext("for commands")), personId)];
+
 async function loadProfile(personId) {
   const { profile } = await ask("PeopleService/GetProfile", { personId });
   learnNames([profile]);
@@ -112,10 +115,10 @@ export async function courierPanel(courierId) {
         [gettext("hourly wage"), wage > 0 && money(wage, market.currency)],
         ...courierFacts(found),
         ...accountFacts(balance),
-        [gettext("id"), profile.displayName && courierId],
+        idFact(courierId),
       ]),
       actions(
-        { title, courier, admission, balance, recentJobs },
+        { title, courier, admission, balance, recentJobs, reservedJobs: found.reservedJobs },
         button(gettext("Capacity"), () => openCapacity(courierId, courier.profile?.vehicleType), { class: "small" }),
         (wage > 0 || courier.hourlyWage) &&
           button(gettext("Timesheet"), () => openTimesheet({ personId: courierId, displayName: title }), {
@@ -170,7 +173,7 @@ export async function clientPanel(clientId) {
         ...accountFacts(balance),
         [LIMITS.openJobs, open],
         [gettext("own limits"), own],
-        [gettext("id"), profile.displayName && clientId],
+        idFact(clientId),
       ]),
       actions({ title, client: clientId, status }, ...more, ...personButtons(profile, "client", showChanges)),
       jobs.length > 0 && part(gettext("Jobs"), jobRows(jobs)),

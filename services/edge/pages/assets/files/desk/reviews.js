@@ -1,4 +1,5 @@
 // The reviews that only a human may decide: the queue, the evidence, and the written decision.
+
 import { linkTo } from "/assets/desk/address.js";
 import { nameOf } from "/assets/desk/board.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -7,6 +8,7 @@ import { $, choice, el, errorLine, factList, field } from "/assets/shared/elemen
 import { plainName, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import { jobNumber, loadNumbers } from "/assets/shared/names.js";
 import { viewerId } from "/assets/shared/session.js";
 
 const SHOWN = 50;
@@ -49,7 +51,10 @@ const deadlineOf = (review) =>
 export const drawQueue = () => $("review-list").replaceChildren(...waiting.map(row));
 
 function row(review) {
-  const facts = [deadlineOf(review), review.claimedBy && gettext("claimed by {name}", { name: review.claimedBy })]
+  const facts = [
+    deadlineOf(review),
+    review.claimedBy && gettext("claimed by {name}", { name: nameOf(review.claimedBy) }),
+  ]
     .filter(Boolean)
     .join(" · ");
   return el(
@@ -68,6 +73,10 @@ function row(review) {
 async function load() {
   try {
     ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }));
+    await loadNumbers(
+      waiting.map(({ jobId }) => jobId),
+      ask,
+    );
     $("reviews-text").textContent = waiting.length ? "" : gettext("No review waits for an answer.");
     drawQueue();
   } catch (problem) {
@@ -92,7 +101,7 @@ function ratingOf({ rating }) {
   return [
     factList([
       [gettext("Rating"), gettext("{count} of 5 stars", { count: rating.stars })],
-      [gettext("given by"), rating.raterId],
+      [gettext("given by"), nameOf(rating.raterId)],
       [gettext("tags"), tags],
       [gettext("comment"), rating.comment],
       [gettext("not counted because"), rating.excludedBecause],
@@ -146,7 +155,7 @@ export async function showReview(target) {
       {},
       deadlineOf(review),
       review.jobId && ". ",
-      review.jobId && gettext("About job {job}.", { job: review.jobId }),
+      review.jobId && gettext("About job {job}.", { job: jobNumber(review.jobId) }),
     ),
     el("blockquote", {}, review.statement),
     claim,

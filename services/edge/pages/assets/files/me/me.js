@@ -267,16 +267,15 @@ function contestForm(decisionId) {
   const problem = errorLine();
   const result = el("p", { id: "contested", role: "status" });
   const onsubmit = attempting(problem, async () => {
-    const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", {
+    const { answerByTime } = await ask("TransparencyService/ContestDecision", {
       requestId: `contest:${decisionId}`,
       personId: me,
       decisionId,
       statement: statement.value,
     });
     form.remove();
-    result.textContent = gettext("A human will answer by {time} (review {id}).", {
+    result.textContent = gettext("A human will answer by {time}.", {
       time: when(answerByTime),
-      id: reviewId,
     });
     await loadDecisions();
   });

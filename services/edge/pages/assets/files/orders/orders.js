@@ -69,7 +69,8 @@ function priceOf(job) {
 function timeOf(job) {
   const expected = job.courier?.expectedDropoffTime ?? job.arrival?.medianTime;
   if (job.endTime) return shortTime(job.endTime);
-  if (job.state === "JOB_STATE_SCHEDULED") return gettext("from {time}", { time: shortTime(job.stops[0].after) });
+  if (job.state === "JOB_STATE_SCHEDULED" && job.stops[0].after)
+    return gettext("from {time}", { time: shortTime(job.stops[0].after) });
   if (expected && (job.courier || (job.goods !== "GOODS_PARCEL" && Date.parse(expected) > market.time * 1000)))
     return gettext("arrives about {time}", { time: shortTime(expected) });
   return job.promiseTime ? gettext("by {time}", { time: shortTime(job.promiseTime) }) : "";

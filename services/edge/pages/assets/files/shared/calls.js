@@ -1,8 +1,10 @@
 // Calls of the public API, and streams that outlast a restart of the server.
+
 import { $ } from "/assets/shared/elements.js";
 import { useTimeZone } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+import { learn, withNames } from "/assets/shared/names.js";
 
 // The parameter of an address that names a market.
 export const MARKET = "market";
@@ -45,6 +47,7 @@ function post(method, type, body, signal) {
  */
 export async function ask(method, request = {}, signal = undefined) {
   const send = () => post(method, "application/json", JSON.stringify(request), signal);
+  learn(request); // an error can name its people
   const response = await send();
   return readResponse(response.status === 401 && (await checkViewer()) ? await send() : response);
 }
@@ -79,7 +82,7 @@ async function* messagesOf(reader) {
       continue;
     }
     const message = JSON.parse(new TextDecoder().decode(bytes.subarray(HEAD, end)));
-    if (!(bytes[0] & LAST)) yield message;
+    if (!(bytes[0] & LAST)) yield await withNames(message, ask);
     else if (message.error) throw Object.assign(new Error(message.error.message), message.error);
     bytes = bytes.slice(end);
   }
@@ -112,6 +115,7 @@ export async function readResponse(response) {
     body = { message: text };
   }
   if (response.status === 401) checkViewer();
+  await withNames({ body }, ask);
   // A proxy or the sign-in of a public network can send its own page with the status 200.
   if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))
     throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {

@@ -1,8 +1,10 @@
 // The dialog that explains a decision: a sentence, the inputs, the alternatives and the rule.
+
 import { el, factList, openDialog, table } from "/assets/shared/elements.js";
 import { capital, moment, number, seconds, span, words } from "/assets/shared/formats.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, money, moneyOf } from "/assets/shared/money.js";
+import { jobNumber, nameOf } from "/assets/shared/names.js";
 
 const name = (text, prefix) => words((text ?? "").replace(prefix, "").toLowerCase());
 
@@ -18,8 +20,9 @@ export const withQuotations = (sentence = "") =>
 
 /** Return the name of a decision's rule. The sentence already gives the reason that follows a colon. */
 function ruleOf({ rule = "–" }) {
-  const [, id] = rule.match(/^review (\S+)$/) ?? [];
-  return id ? gettext("review {id}", { id }) : translatedName(rule.replace(/^(ratings\.exclusions):.*/s, "$1"));
+  return /^review \S+$/.test(rule)
+    ? gettext("Review")
+    : translatedName(rule.replace(/^(ratings\.exclusions):.*/s, "$1"));
 }
 
 function valued(input) {
@@ -43,9 +46,9 @@ function inputs(rows) {
 
 // The server replaces the ids of other people's things by English words, unless the viewer may see them.
 const courierOf = ({ courierId }) =>
-  (courierId ?? "another courier").replace(/^another courier/, gettext("another courier"));
-const chosenFor = (job) =>
-  job === "another job" ? gettext("chosen for another job") : gettext("chosen for {job}", { job });
+  nameOf(courierId ?? "another courier").replace(/^another courier/, gettext("another courier"));
+const chosenFor = (id) =>
+  jobNumber(id) ? gettext("chosen for {job}", { job: jobNumber(id) }) : gettext("chosen for another job");
 
 function reason(offer) {
   const why = offer?.reason;
@@ -113,12 +116,12 @@ function contested(review) {
 export function explained(decision) {
   const offered = decision.offer ?? {};
   const facts = [
-    [gettext("decided by"), decision.decidedBy || deciderOf(decision)],
+    [gettext("decided by"), decision.decidedBy?.split(", ").map(nameOf).join(", ") || deciderOf(decision)],
     [gettext("rule"), ruleOf(decision)],
     [gettext("policy"), gettext("version {number}", { number: decision.policyVersion ?? "–" })],
   ];
-  if (decision.personId) facts.push([gettext("about"), decision.personId]);
-  if (decision.jobId) facts.push([gettext("job"), decision.jobNumber ? `#${decision.jobNumber}` : decision.jobId]);
+  if (decision.personId) facts.push([gettext("about"), nameOf(decision.personId)]);
+  if (decision.jobId) facts.push([gettext("job"), jobNumber(decision.jobId)]);
   return [
     decision.sentence ? el("p", { class: "sentence" }, ...withQuotations(decision.sentence)) : null,
     factList(facts),

@@ -1,7 +1,9 @@
 // What surrounds each page: the end of its bar with the menu, the viewer's sign-in, and the choice of a market.
+
 import { actAs, MARKET, marketInAddress, RETRY_MS, readResponse } from "/assets/shared/calls.js";
 import { $, button, choice, el, field, icon, iconButton } from "/assets/shared/elements.js";
 import { chooseLanguage, gettext, LANGUAGES, language, translatedName } from "/assets/shared/language.js";
+import { markets, nameOf } from "/assets/shared/names.js";
 import { askToSignIn, signOut, startSession } from "/assets/shared/session.js";
 
 // The pages in the menu, with the roles that use them.
@@ -100,7 +102,7 @@ function showViewer(viewer) {
     el(
       "p",
       { class: "quiet" },
-      gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: viewer.person_id }),
+      gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: nameOf(viewer.person_id) }),
     ),
     ...linksFor(viewer),
   );
@@ -111,6 +113,7 @@ function showViewer(viewer) {
 async function offerMarkets(viewer) {
   const ids = await readIfAllowed("/live/markets");
   const named = marketInAddress();
+  for (const id of ids ?? []) markets.add(id);
   if (!ids && viewer.role) {
     showNoAccess(
       gettext(

@@ -1,0 +1,32 @@
+// With whom the courier exchanges goods after a handover.
+import { el } from "/assets/shared/elements.js";
+import { gettext, ngettext } from "/assets/shared/language.js";
+
+function sentenceOf({ gives, colleagueName: name = gettext("another courier") }, count) {
+  return gives
+    ? ngettext("Give the goods of {count} job to {name}.", "Give the goods of {count} jobs to {name}.", count, { name })
+    : ngettext("{name} gives you the goods of {count} job.", "{name} gives you the goods of {count} jobs.", count, {
+        name,
+      });
+}
+
+/** Return [key, version, create] of a notice for each colleague and place. */
+export function meetingNotices({ meetings = [] }) {
+  const groups = new Map();
+  for (const { jobId: _, ...meeting } of meetings) {
+    const key = JSON.stringify(meeting);
+    groups.set(key, [meeting, (groups.get(key)?.[1] ?? 0) + 1]);
+  }
+  return [...groups].map(([key, [meeting, count]]) => [
+    key,
+    count,
+    () =>
+      el(
+        "p",
+        { class: "notice" },
+        el("strong", {}, sentenceOf(meeting, count)),
+        " ",
+        meeting.gives && meeting.place.label,
+      ),
+  ]);
+}

@@ -1,0 +1,65 @@
+"""The market remembers closed doors and jobs that are handed back, until they are settled."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market, queries
+from tests.support.kit import Bench, intervention
+from tests.support.market.operations import AGREED, BY, assign
+
+
+def listed(bench: Bench) -> list[tuple[str, str]]:
+    """Return the setbacks after a restart."""
+    return [(one.courier_id, one.reason) for one in queries.setbacks(Market.restore(bench.market.snapshot()))]
+
+
+def at_the_door(**more: object) -> Bench:
+    bench = Bench()
+    bench.online()
+    bench.place(kind="JOB_KIND_DELIVERY", **more)
+    assign(bench, mode=AGREED)
+    bench.progress("PICKED_UP")
+    bench.progress("ARRIVED", stop=200)
+    return bench
+
+
+def test_a_job_that_is_handed_back_is_listed_until_it_has_a_courier() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.progress("FAILED", reason="flat tyre")
+    assert listed(bench) == [("bo", "flat tyre")]
+    assign(bench, mode=AGREED)
+    assert not listed(bench)
+
+
+@pytest.mark.parametrize("wage", [0, 1500])
+def test_a_declined_offer_is_listed_only_if_the_courier_is_employed(wage) -> None:
+    bench = Bench(policy.parse(f'extends = "plain"\n[employment]\nhourly_wage = {wage}', "test"))
+    bench.online()
+    bench.place()
+    assign(bench)
+    bench.answer(bench.job().offer_id, accept=False)
+    assert bool(listed(bench)) == bool(wage)
+
+
+@pytest.mark.parametrize("kind", ["record_step", "mark_resolved", "cancel_job"])
+def test_a_closed_door_is_listed_from_the_wait_until_an_operator_acts(kind) -> None:
+    bench = at_the_door()
+    assert [len(list(queries.long_stays(bench.market, bench.now + s * SECOND))) for s in (-1, 600)] == [0, 1]
+    bench.progress("FAILED", nobody_there=True, reason="no bell")
+    assert listed(bench) == [("bo", "no bell")]
+    bench.do(intervention(kind, "job", completion={"step": "PROGRESS_STEP_TRY_AGAIN"}, **BY))
+    assert not listed(bench)
+
+
+def test_cash_that_differs_is_settled_once() -> None:
+    bench = at_the_door(collect_minor_units=500)
+    bench.progress("COMPLETED", cash_minor_units=400, cash_reason="no change")
+    bench.do(intervention("mark_resolved", "job", **BY))
+    assert not queries.cash_differences(bench.market)
+    with pytest.raises(WrongState, match="no open problem"):
+        bench.do(intervention("mark_resolved", "job", **BY))
