@@ -19,6 +19,7 @@ from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign, to
 from tests.support.market.scheduling import HOUR, scheduled
 
+FAR = {"accepted_violations": ["reach"]}
 PARCEL = {"kind": "JOB_KIND_DELIVERY", "goods": "GOODS_PARCEL", "collect_minor_units": 100}
 
 
@@ -30,7 +31,9 @@ def with_tours(*sizes: int, room: int = 20) -> Bench:
         ids = [f"job-{tour}-{door}" for door in range(size)]
         for door, job_id in enumerate(ids):
             bench.place(job_id, f"shop-{tour}", pickup=north(100 * tour), dropoff=north(900, 200 * door), **PARCEL)
-        bench.do(intervention("assign_job", ids[0], job_ids=ids, as_tour=True, assignment=to("bo", AGREED), **BY))
+        bench.do(
+            intervention("assign_job", ids[0], job_ids=ids, as_tour=True, assignment=to("bo", AGREED, **FAR), **BY)
+        )
     return bench
 
 
@@ -45,7 +48,9 @@ def serve(bench: Bench, courier_id: str, stops: int | None = None) -> None:
 
 def hand_over(bench: Bench) -> list:
     meeting = place_at(north(500))
-    return bench.do(intervention("hand_over_route", "bo", assignment=to("cy", AGREED), handover_place=meeting, **BY))
+    return bench.do(
+        intervention("hand_over_route", "bo", assignment=to("cy", AGREED, **FAR), handover_place=meeting, **BY)
+    )
 
 
 @costly()
@@ -65,7 +70,7 @@ def test_the_next_courier_meets_once_and_finishes_any_route_in_its_order(sizes, 
     if "reserved" in more:
         assign(bench, scheduled(bench, "reserved", **PARCEL).job_id, mode=AGREED)
     if "offered" in more:
-        assign(bench, bench.place("offered", **PARCEL).job_id)
+        assign(bench, bench.place("offered", **PARCEL).job_id, **FAR)
     own, cash = plan(bench, "cy"), totals(bench.market).get("bo")
     aboard = {stop.job_id for stop in route if bench.state(stop.job_id) == "PICKED_UP"}
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
+from gig.v1.courier_service_pb2 import AnswerOfferRequest
 from tests.support.kit import Bench, intervention
 from tests.support.market.operations import AGREED, BY, assign
 
@@ -42,7 +44,8 @@ def test_a_declined_offer_is_listed_only_if_the_courier_is_employed(wage) -> Non
     bench.online()
     bench.place()
     assign(bench)
-    bench.answer(bench.job().offer_id, accept=False)
+    answer = {"offer_id": bench.job().offer_id, "answer": "ANSWER_DECLINE", "reason": "too heavy"}
+    bench.do(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
     assert bool(listed(bench)) == bool(wage)
 
 

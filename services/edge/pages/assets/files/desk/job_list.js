@@ -257,7 +257,10 @@ function drawGroup({ kind, jobIds = [], count = 0 }, listed) {
 function draw() {
   if (!board.isLoaded || "dragging" in document.body.dataset) return; // the row must stay under the pointer
   const [needs, together] = needItems();
-  const listed = new Set([...needs.map(({ id }) => id), ...board.needs.filter(({ kind }) => kind === "handed_back").flatMap(jobsOf)]);
+  const listed = new Set([
+    ...needs.map(({ id }) => id),
+    ...board.needs.filter(({ kind }) => kind === "handed_back").flatMap(jobsOf),
+  ]);
   showGroup("ATTENTION", [...needs, ...together], number(needs.length));
   showGroup("TOURS", board.tours.map(tourItem), number(board.tours.length));
   for (const group of board.groups) drawGroup(group, listed);
