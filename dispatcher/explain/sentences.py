@@ -31,7 +31,7 @@ _CONSEQUENCES = {
     policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_("A human reviews it, and nothing else changes until they decide."),
 }
 
-OFFER_BY_OPERATOR = N_("An operator chose you for this job. Decision {decision_id} gives the reason.")
+OFFER_BY_OPERATOR = N_("An operator chose you for this job. Their decision {decision_id} gives the reason.")
 
 RESERVED = N_("You had reserved this job and confirmed it.")
 RESUMED = N_("You had accepted this job before your phone fell silent, and have reported work on it.")

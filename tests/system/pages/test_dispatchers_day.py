@@ -28,10 +28,6 @@ async def desk():
         yield desk
 
 
-async def shot(page, name):  # SHOT
-    await page.screenshot(path=f"/tmp/w/shots/desk-{name}.png")  # SHOT
-
-
 async def test_a_new_courier_gets_a_job_finds_nobody_and_is_replaced_by_one_who_hands_a_tour_back(
     desk, browser, screen
 ):
@@ -61,7 +57,6 @@ async def test_a_new_courier_gets_a_job_finds_nobody_and_is_replaced_by_one_who_
         await expect(screen).to_have_title(re.compile(r"\(1\)"))
         await expect(anna.question).to_contain_text("Job #1")
         await check_accessible(anna.page)
-        await shot(anna.page, "1")  # SHOT
         await anna.go_online("Car")
         await anna.question.get_by_role("button", name="Confirm").tap()
         await anna.do_next_stop()
@@ -85,8 +80,6 @@ async def test_a_new_courier_gets_a_job_finds_nobody_and_is_replaced_by_one_who_
         await confirm(await act(screen, "Give the route to another courier"))
         await expect(anna.question).to_contain_text("Give the goods of 1 job to Pau Riera.")
         await expect(pau.question).to_contain_text("Anna gives you the goods of 1 job.")
-        await shot(anna.page, "2")  # SHOT
-        await shot(pau.page, "3")  # SHOT
         await anna.page.goto(f"{desk.url}/me")
         await anna.page.locator("[data-decision]").last.click()
         await expect(anna.page.get_by_role("dialog")).to_contain_text("#1")
@@ -100,11 +93,9 @@ async def test_a_new_courier_gets_a_job_finds_nobody_and_is_replaced_by_one_who_
         await expect(job_row(screen, tour[1])).to_have_count(0)
         await back.click()
         await expect(screen.locator("#subject-need")).to_contain_text("Give the tour to a courier")
-        await shot(screen, "wide")  # SHOT
         await screen.get_by_role("button", name="Mark as resolved").click()
         await confirm(screen.get_by_role("form", name="Mark as resolved"))
         await expect(back).to_have_count(0)
         await screen.set_viewport_size({"width": 390, "height": 500})
         await screen.goto(desk.url)
         await expect(row).to_be_in_viewport()
-        await shot(screen, "4")  # SHOT

@@ -26,8 +26,8 @@ import { capital, epoch, moment, timestamp, vehicleName } from "/assets/shared/f
 import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { moneyOf } from "/assets/shared/money.js";
-import { hoursText } from "/assets/shared/timesheet.js";
 import { isSilent, ring } from "/assets/shared/sound.js";
+import { hoursText } from "/assets/shared/timesheet.js";
 
 const { state, link } = shift;
 const problem = $("problem");

@@ -19,6 +19,7 @@ import { epoch, localDate, measured, seconds, share, span, useTimeZone, when, wo
 import { startPage } from "/assets/shared/frame.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
+import { nameOf } from "/assets/shared/names.js";
 import { followPolicy } from "/assets/shared/notice.js";
 import { reportForm } from "/assets/shared/reports.js";
 import { timesheet } from "/assets/shared/timesheet.js";
@@ -378,7 +379,8 @@ $("more").addEventListener("click", () => attempt(loadOlder));
 // Staff who also work or order see this page as other couriers and clients do.
 const viewer = await startPage(["courier", "client"]);
 me = viewer.person_id;
-$("worker-name").textContent = me;
+await ask("PeopleService/GetProfile", { personId: me }).catch(() => {}); // for the name
+$("worker-name").textContent = nameOf(me);
 $("waiting").hidden = viewer.role !== "courier";
 if (viewer.role === "courier")
   document

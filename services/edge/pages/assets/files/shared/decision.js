@@ -4,7 +4,7 @@ import { el, factList, openDialog, table } from "/assets/shared/elements.js";
 import { capital, moment, number, seconds, span, words } from "/assets/shared/formats.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, money, moneyOf } from "/assets/shared/money.js";
-import { jobNumber, nameOf } from "/assets/shared/names.js";
+import { jobNumber, nameInId, nameOf } from "/assets/shared/names.js";
 
 const name = (text, prefix) => words((text ?? "").replace(prefix, "").toLowerCase());
 
@@ -116,7 +116,7 @@ function contested(review) {
 export function explained(decision) {
   const offered = decision.offer ?? {};
   const facts = [
-    [gettext("decided by"), decision.decidedBy?.split(", ").map(nameOf).join(", ") || deciderOf(decision)],
+    [gettext("decided by"), decision.decidedBy?.split(", ").map(nameInId).join(", ") || deciderOf(decision)],
     [gettext("rule"), ruleOf(decision)],
     [gettext("policy"), gettext("version {number}", { number: decision.policyVersion ?? "–" })],
   ];

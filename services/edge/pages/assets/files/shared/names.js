@@ -18,12 +18,13 @@ const people = new Set();
 // By id. 0 for a record that is no job.
 const numbers = new Map();
 
-const nameInId = (id) =>
+/** Return the name under which a person was invited. Unlike their display name, they cannot change it. */
+export const nameInId = (id) =>
   MADE_FROM_NAME.exec(id)?.[1]
     .replaceAll("-", " ")
-    .replace(/\b\w/g, (letter) => letter.toUpperCase());
+    .replace(/\b\w/g, (letter) => letter.toUpperCase()) ?? id;
 
-export const nameOf = (personId) => names.get(personId) || nameInId(personId) || personId;
+export const nameOf = (personId) => names.get(personId) || nameInId(personId);
 /** Return "#42", or an empty text if the number is not known. */
 export const jobNumber = (jobId) => (numbers.get(jobId) ? `#${numbers.get(jobId)}` : "");
 
