@@ -81,6 +81,17 @@ async def test_a_job_is_picked_up_handed_over_and_completed_by_command(server, j
     assert (await cy.job("COMPLETED")).job_id == job_id
 
 
+async def test_a_route_is_handed_over_by_command(server, jobs, connect, name, island) -> None:
+    bo, cy = connect(f"{name}-bo"), connect(f"{name}-cy")
+    await bo.online(island)
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    await bo.accept((await bo.offer()).offer_id)
+    await cy.online(island)
+    outcome = await run(server, "courier", "hand-over", bo.courier_id, "--to", cy.courier_id, "--agreed", "by phone")
+    assert outcome.exit_code == 0, outcome.stderr
+    assert (await cy.job("ASSIGNED")).job_id == job_id
+
+
 async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
     outcome = await run(server, "job", "retry", "unknown", job_id)

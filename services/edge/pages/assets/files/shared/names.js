@@ -2,7 +2,7 @@
 // A page knows only the names that the server has sent to its viewer.
 
 // The fields with sentences of the server, and those with the id of a person.
-const SENTENCE = /^(sentence|statement|text|message|error|effects|obstacles|delays)$/;
+const SENTENCE = /^(sentence|statement|message|error|effects|obstacles|delays)$/;
 const PERSON = /^((person|client|courier|subject|rater|operator|reviewer)(Ids?|_id)|claimedBy|decidedByIds)$/;
 // A word that can be an id, with the space before it and the quotation marks that errors put around it.
 const WORD = /( ?)('?)(\w(?:[\w.:@-]*\w)?)\2/g;
@@ -46,6 +46,7 @@ function remember(message) {
 /** Remember the people and job numbers in a message. Add the place of each sentence to ``found``, and return that. */
 export function learn(message, found = [], listName = "") {
   remember(message);
+  if (message.notice?.text) found.push([message.notice, "text"]); // other texts are cells of spreadsheets
   for (const [key, value] of Object.entries(message)) {
     const name = listName || key;
     if (value instanceof Object) learn(value, found, Array.isArray(value) ? key : "");
