@@ -29,6 +29,7 @@ def test_only_public_data_is_open_to_clients_couriers_and_vendors_without_naming
         "JobService/SearchAddresses",
         "OversightService/GetPolicy",
         "OversightService/GetZones",
+        "PageService/GetJobNumbers",
         "TransparencyService/GetReport",
     }
 

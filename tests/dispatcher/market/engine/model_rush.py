@@ -197,6 +197,7 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
             intervention("reassign_job", job.job_id, assignment=assignment, **BY_OPERATOR),
             place_at(near(chance)),
             *[intervention("hand_over_job", job.job_id, assignment=agreed, **BY_OPERATOR)] * 3,
+            *[intervention("hand_over_route", job.courier_id or name, assignment=agreed, **BY_OPERATOR)] * 4,
             Command(payment_of(account, **BY_OPERATOR)),
             intervention("complete_job", job.job_id, **BY_OPERATOR),
             intervention(
