@@ -56,11 +56,11 @@ class EligibilityFilter(IntEnum):
 
 
 class Position(Filter):
-    """The courier's last position is recent. The market checks this before a round."""
+    """The courier's last position is recent, and the phone can be reached. The market checks this before a round."""
 
     number = EligibilityFilter.POSITION
-    why_job_waits = "with an old position"
-    why_no_offer = "your last position was too old"
+    why_job_waits = "with an old position or an unreachable phone"
+    why_no_offer = "your phone could not be reached, or your last position was too old"
 
 
 class Vehicle(CapabilityFilter):

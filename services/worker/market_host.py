@@ -41,6 +41,7 @@ from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.log_writer import LogWriter
 from services.worker.host.memory import Database, Memory, Readings
 from services.worker.host.projector import Projector
+from services.worker.host.pushes import Pushes
 from services.worker.host.readiness import Readiness, moved
 from services.worker.host.routes import Routes
 from services.worker.host.served_market import ServedMarket
@@ -112,6 +113,7 @@ class MarketHost:
         links: DatabaseLinks | None = None,
         attention_limits: AttentionLimits = DEFAULT_LIMITS,
         router: Router | None = None,
+        allow_private: bool = False,
     ) -> None:
         self.config, self.clock, self._metrics = config, clock, metrics.of(config.market_id)
         self._links = links or DatabaseLinks(pool)
@@ -120,8 +122,15 @@ class MarketHost:
         self.round_quarantine = Quarantine(Loop.ROUND, self.failures, clock.now)
         self.deadline_quarantine = Quarantine(Loop.DUE, self.failures, clock.now)
         self.sessions, self.activity = Sessions(), Activity()
+        self.pushes = Pushes(lambda: self.market, self.database, clock, allow_private=allow_private)
         self.positions = Positions(
-            lambda: self.market, clock, self.failures, self.sessions.notify, self.activity.note_app
+            lambda: self.market,
+            clock,
+            self.failures,
+            self.sessions.notify,
+            self.sessions.connected,
+            self.pushes.of,
+            self.activity.note_app,
         )
         self.courier_views = CourierViews(
             JobCouriers(lambda: self.market, self.positions.index, self.positions.trail.of), clock, self.failures
@@ -131,7 +140,9 @@ class MarketHost:
         self.last_round = LastRound()
         self.supervision = Supervision()
         self.live_jobs = LiveJobs(lambda: self.memory)
-        self._publication = Publication(self.sessions, self.watches, self.live_jobs, self.failures)
+        self._publication = Publication(
+            self.sessions, self.watches, self.live_jobs, self.failures, self.pushes, lambda: self.market
+        )
         self._readiness = Readiness(config.market_id, self.database.lock, self.supervision.lost)
         self.readings = Readings(lambda: self.memory, clock, self.failures)
         self.eraser = ErasureGuard(lambda: self.memory, self._readiness)
@@ -145,6 +156,7 @@ class MarketHost:
             clock,
             self.activity,
             Routes(config.table, router),
+            self.pushes,
         )
         self.webhooks = WebhookService(self.served, self.failures, self._metrics)
         self.overview = OverviewSources(
@@ -280,6 +292,7 @@ class MarketHost:
         await end_tasks(self._tasks)
         await self.webhooks.stop()
         await self.memory.projector.close()
+        await self.pushes.close()
         await self.database.lock.release()
         await self._end_following()  # last, because it waits for a load in progress
 
@@ -302,10 +315,12 @@ class MarketHost:
         return None if standby is None else await self._links.following.remove(standby)
 
     async def _load(self, copy: MarketCopy | None = None) -> None:
+        await self.pushes.load()
         loaded = await self.loader.load(copy)
         self.clock.not_before(loaded.market.time_us)
         self.memory = self._memory_of(loaded, self.memory.generation + 1)
         self.positions.place(loaded.measures.records.online)
+        self.pushes.delete_ended()
         self.last_round.time_us = self.clock.now()
         if self.database.store.known.lost:  # open streams have shown events that no longer exist
             self.watches.end()

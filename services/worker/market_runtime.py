@@ -227,7 +227,15 @@ class MarketRuntime:
         limits = AttentionLimits.of(settings)
         self._router = None if config.router is None else shared.routers.of(config.router)
         self.host = host = MarketHost(
-            shared.pool, config, clock, metrics, settings.snapshot_every, shared.links, limits, self._router
+            shared.pool,
+            config,
+            clock,
+            metrics,
+            settings.snapshot_every,
+            shared.links,
+            limits,
+            self._router,
+            settings.allow_private_endpoints,
         )
         own_url = f"{'https' if settings.tls_certificate else 'http'}://{settings.http_address}"
         host.webhooks.options = WebhookOptions(settings.public_url or own_url, settings.allow_private_endpoints)

@@ -63,7 +63,7 @@ NAMES_NO_ONE = complete(
             *("documents", "obstacles", "delays"),
             *("zone", "from_zone", "to_zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.
-            *("code", "client_name", "client_phone"),
+            *("code", "client_name", "client_phone", "push_service"),
             *("media_type", "code_seed"),
             # Published with the policy.
             *("operator_name", "contact", "market_name"),

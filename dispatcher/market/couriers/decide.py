@@ -89,10 +89,13 @@ def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) 
     return request.courier_id
 
 
+SILENT_PHONE = "the phone was silent"
+
+
 @decides(commands.EndSilentShift)
 def end_silent_shift(state: MarketState, request: commands.EndSilentShift, context: Context) -> str:
     """End the shift of a silent courier, who is not at fault."""
-    take_offline(state, request.courier_id, "the phone was silent", job_pb.FAULT_NOBODY, context)
+    take_offline(state, request.courier_id, SILENT_PHONE, job_pb.FAULT_NOBODY, context)
     return request.courier_id
 
 

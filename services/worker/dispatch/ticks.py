@@ -10,6 +10,7 @@ from functools import partial
 
 from dispatcher.core.errors import DispatchError, NotApplied
 from dispatcher.core.times import SECOND
+from dispatcher.explain.alerts import Alert
 from dispatcher.market import queries
 from dispatcher.market.engine.deadline_decisions import entry_of
 from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Decision
@@ -110,9 +111,11 @@ class Ticks:
 
     def _notify_stale(self, now: int) -> None:
         """Notify each courier with an open stream when the last position becomes too old for matching."""
-        stale = self._served.positions.stale_online(now)
+        stale = self._served.positions.with_old_position(now)
         for number in stale - self._stale:
-            self._sessions.notify(queries.courier_id(self._served.market, number), STALE_POSITION)
+            courier_id = queries.courier_id(self._served.market, number)
+            self._sessions.notify(courier_id, STALE_POSITION)
+            self._served.pushes.send(courier_id, Alert.OLD_POSITION)
         self._stale = stale
 
     # --- deadlines

@@ -17,6 +17,7 @@ from gig.v1 import bus_pb2 as bus_pb
 from services.calls import device_tokens
 from services.calls.caller import Caller
 from services.calls.device_tokens import CHECK_KEY, CODE, TOKEN, TOKEN_LIFE_S, device_of, hash_of
+from services.worker.host.pushes import service_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.host.sign_outs import wall_us
 
@@ -47,6 +48,10 @@ def devices_of(served: ServedMarket, person_id: str) -> list[pb.Device]:
                 sign_in_time=timestamp(int(caller.signed_in_s * SECOND)),
             )
         set_time(found[device_id].seen_time, max(seen_us, micros(found[device_id].seen_time)))
+    for one in served.pushes.of(person_id):
+        since = timestamp(int(one.signed_in_s * SECOND))
+        unseen = pb.Device(device_id=one.device_id, person_id=person_id, kind=pb.DEVICE_KIND_JWT, sign_in_time=since)
+        found.setdefault(one.device_id, unseen).push_service = service_of(one)
     return list(found.values())
 
 
@@ -73,6 +78,7 @@ async def sign_out(
         identity=identity,
     )
     await served.submit(command, lambda _market: served.sign_outs.end_streams(person_id))
+    served.pushes.delete_ended()
     left = {one.device_id for one in devices_of(served, person_id)}
     return [one for one in before if one.device_id not in left]
 

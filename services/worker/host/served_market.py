@@ -40,6 +40,7 @@ from services.worker.failures import BackOff, Failures, Loop
 from services.worker.host.applied_event import applied
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
+from services.worker.host.pushes import Pushes
 from services.worker.host.readiness import Readiness
 from services.worker.host.routes import Routes
 from services.worker.host.sign_outs import SignOuts
@@ -112,9 +113,10 @@ class ServedMarket:
         clock: MarketClock,
         activity: Activity,
         routes: Routes,
+        pushes: Pushes,
     ) -> None:
         self.market_id, self.database = database.store.market_id, database
-        self.clock, self.positions, self.routes = clock, positions, routes
+        self.clock, self.positions, self.routes, self.pushes = clock, positions, routes, pushes
         self._past_jobs, self.settlements = asyncio.Lock(), asyncio.Lock()
         self._memory, self._readiness, self._eraser = memory, readiness, eraser
         self._failures, self._activity = failures, activity

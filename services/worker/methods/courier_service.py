@@ -10,6 +10,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import micros
 from dispatcher.explain import sentences
+from dispatcher.explain.alerts import Alert
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
@@ -22,6 +23,7 @@ from services.calls.call import Call
 from services.calls.caller import COURIER
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
+from services.worker.host.web_push import VAPID, public_key
 from services.worker.methods.language import language_of
 from services.worker.methods.writes import command_of
 from services.worker.positions.intake import PendingBatch
@@ -138,7 +140,7 @@ class CourierService:
             taken_us = micros(batch.start_time) + served.positions.clock_offset_us(courier_id)
             if not queries.works_since(served.market, courier_id, taken_us):
                 return pb.ReportLocationsResponse()
-        served.positions.record_contact(courier_id)
+        served.positions.record_contact(courier_id, from_tracker=from_tracker)
         queries.courier(served.market, courier_id)  # raises NotFound
         if not queries.accepts_positions(served.market, courier_id):
             raise WrongState("COURIER_OFFLINE", "the courier is offline or on a break", courier_id=courier_id)
@@ -154,6 +156,22 @@ class CourierService:
         refused = [*(refusals[0].positions() if refusals else ()), *ignored]
         accepted = len(batch.latitudes) - sum(len(positions.indices) for positions in refused)
         return pb.ReportLocationsResponse(accepted=accepted, refused=refused)
+
+    async def get_push_key(self, _call: Call[pb.GetPushKeyRequest]) -> pb.GetPushKeyResponse:
+        seed = await self._served.read(lambda market: market.derived_key(VAPID))
+        return pb.GetPushKeyResponse(public_key=public_key(seed))
+
+    async def set_push_subscription(self, call: Call[pb.SetPushSubscriptionRequest]) -> pb.SetPushSubscriptionResponse:
+        pushes, request = self._served.pushes, call.request
+        if request.HasField("subscription"):
+            await pushes.subscribe(call.caller, request.subscription, call.language)
+        else:
+            await pushes.replace(request.courier_id, lambda one: one.device_id == call.caller.device_id)
+        # Fail if another process has taken over meanwhile: it may have read the table before this change.
+        await self._served.read(lambda _market: None)
+        if request.test:
+            pushes.send(request.courier_id, Alert.TEST)
+        return pb.SetPushSubscriptionResponse()
 
     async def get_plan_route(self, call: Call[pb.GetPlanRouteRequest]) -> pb.GetPlanRouteResponse:
         courier_id, served = call.request.courier_id, self._served

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sized
 from dataclasses import dataclass
 
 import numpy as np
@@ -46,6 +46,7 @@ class Positions:
 
     ``market``: returns the market that is in memory now. ``notify``: sends a notice to a courier by id. ``wake``:
     called when there are new batches or clock readings, so that the next tick processes them.
+    ``is_connected``, ``subscriptions``: return whether a courier has a stream, and their push subscriptions.
     """
 
     def __init__(
@@ -54,12 +55,17 @@ class Positions:
         clock: MarketClock,
         failures: Failures,
         notify: Callable[[str, courier_pb.Notice], None],
+        is_connected: Callable[[str], bool],
+        subscriptions: Callable[[str], Sized],
         wake: Callable[[], None] = lambda: None,
     ) -> None:
         self._market, self._clock, self._failures, self._wake = market, clock, failures, wake
         # The time when the server last heard from each courier, by number. The default is the time of the load.
         self._heard_ms: dict[int, int] = {}
         self._loaded_ms = 0
+        self._is_connected, self._subscriptions = is_connected, subscriptions
+        # The same for the app that shows offers. An app that only sends positions does not count.
+        self._called_ms: Ints = np.zeros(0, np.int64)
         self.index = LiveIndex()
         self.trail = PositionTrail()
         self.phones = Phones(self.sightings, self.index.positions_e7)
@@ -80,6 +86,7 @@ class Positions:
         # Count from the load, because apps could not reach the market before.
         self._heard_ms.clear()
         self._loaded_ms = now_ms
+        self._called_ms.fill(now_ms)
         ids = list(courier_ids)
         numbers = queries.courier_numbers(market, ids)
         latitude, longitude = queries.logged_positions_e7(market, numbers)
@@ -91,11 +98,13 @@ class Positions:
                 self._heard_ms[row[0]] = micros(courier.silent_since) // 1000
             self.index.set_position(*row)
 
-    def record_contact(self, courier_id: str) -> None:
-        """Record that the courier's app has sent something other than a position."""
+    def record_contact(self, courier_id: str, *, from_tracker: bool = False) -> None:
+        """Record a sign of life of the courier's phone. A tracker shows no offers, so it makes nobody reachable."""
         number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is not None:
             self._heard_ms[number] = self._clock.now() // 1000
+            if not from_tracker:
+                self._calls_ms()[number] = self._heard_ms[number]
 
     def heard_ms(self, number: int) -> int:
         """Return the time when the server last heard from the courier, in Unix milliseconds of the market's clock."""
@@ -107,9 +116,32 @@ class Positions:
         stale: Ints = numbers[self.index.times_ms(numbers) < oldest_ms]
         return stale
 
-    def stale_online(self, now_us: int) -> frozenset[int]:
+    def unreachable(self, numbers: Ints, now_us: int) -> list[int]:
+        """Return the numbers of the couriers without a stream, a recent call of their app, or a push subscription."""
+        policy, called_ms, found = queries.policy(self._market()), self._calls_ms(), []
+        oldest_ms = (now_us - (span(policy.couriers.contact_limit) or position_limit_us(policy))) // 1000
+        for number in numbers[called_ms[numbers] < oldest_ms].tolist():
+            if self._is_connected(courier_id := self._courier_id(number)):
+                called_ms[number] = now_us // 1000  # so that the next rounds need not ask again
+            elif not self._subscriptions(courier_id):
+                found.append(number)
+        return found
+
+    def _calls_ms(self) -> Ints:
+        """Return the time of each app's last call, with a place for every courier."""
+        count = len(queries.numbers_by_id(self._market())) + 1  # numbers begin at 1
+        if count > self._called_ms.size:
+            self._called_ms = np.append(self._called_ms, np.full(count, self._loaded_ms))
+        return self._called_ms
+
+    def with_old_position(self, now_us: int) -> frozenset[int]:
         """Return the numbers of couriers online whose position is too old for matching."""
         return frozenset(self.stale(queries.online_couriers(self._market()), now_us).tolist())
+
+    def stale_online(self, now_us: int) -> frozenset[int]:
+        """Return the numbers of couriers online whom matching leaves out: for an old position, or as unreachable."""
+        online = queries.online_couriers(self._market())
+        return frozenset((*self.stale(online, now_us).tolist(), *self.unreachable(online, now_us)))
 
     def live(self, courier_id: str) -> courier_pb.LivePosition | None:
         """Return the newest position of a courier with its age, or None if the courier is offline."""
@@ -117,12 +149,13 @@ class Positions:
         courier, seen = queries.couriers(market).get(courier_id), self.seen(courier_id)
         if courier is None or seen is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
             return None
-        age_us = max(now - seen.time_us, 0)
+        age_us, numbers = max(now - seen.time_us, 0), queries.courier_numbers(market, [courier_id])
         return courier_pb.LivePosition(
             position=types_pb.Position(latitude=seen.latitude, longitude=seen.longitude),
             time=timestamp(now - age_us),
             age=duration(age_us),
-            stale=bool(self.stale(queries.courier_numbers(market, [courier_id]), now).size),
+            stale=bool(self.stale(numbers, now).size),
+            unreachable=bool(self.unreachable(numbers, now)),
             limit=duration(position_limit_us(queries.policy(market))),
         )
 
@@ -165,7 +198,7 @@ class Positions:
     def add_courier(self, body: events_pb.CourierOnline) -> None:
         """Add the position of a courier who has just come online. Raises nothing."""
         now_ms = self._clock.now() // 1000
-        self._heard_ms[body.courier_number] = now_ms
+        self._heard_ms[body.courier_number] = self._calls_ms()[body.courier_number] = now_ms
         earlier_ms = micros(body.position_time) // 1000
         try:
             self.index.set_position(body.courier_number, body.latitude_e7, body.longitude_e7, earlier_ms or now_ms)

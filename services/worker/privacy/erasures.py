@@ -111,6 +111,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     # The event stores the result for repeated requests.
     completed = Command(commands.CompleteErasure(erased_id=person_id, pseudonym=erased.pseudonym, events=events))
     await served.submit(completed, lambda _market: served.sign_outs.forget(person_id))
+    await served.pushes.replace(person_id, lambda _one: True)
     await pool.execute(query("remember_erased"), served.market_id, served.market.derived_id("erased", person_id))
     await pool.execute(query("end_erasure"), served.market_id, person_id)
     return Erasure(erased.pseudonym, events)

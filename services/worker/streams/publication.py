@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from operator import attrgetter
 
+from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.projector import Projector
+from services.worker.host.pushes import Pushes
+from services.worker.streams.alerts import Sent, alerts_of
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import JobWatches
 
@@ -41,22 +44,43 @@ def apply_to_measures(measures: Measures, event: events_pb.Event, failures: Fail
 
 
 class Publication:
-    def __init__(self, sessions: Sessions, watches: JobWatches, live_jobs: LiveJobs, failures: Failures) -> None:
+    def __init__(
+        self,
+        sessions: Sessions,
+        watches: JobWatches,
+        live_jobs: LiveJobs,
+        failures: Failures,
+        pushes: Pushes,
+        market: Callable[[], Market],
+    ) -> None:
         self._sessions, self._watches, self._failures = sessions, watches, failures
-        self._live_jobs = live_jobs
+        self._live_jobs, self._pushes, self._market = live_jobs, pushes, market
 
     def publish(self, measures: Measures, projector: Projector, batch: Sequence[AppliedEvent]) -> None:
         """Publish each event to each reader, in order. Raises nothing."""
+        to_push: dict[str, list[Sent]] = {}
         for applied in batch:
             apply_to_measures(measures, applied.event, self._failures)
-            self._to_streams(applied)
+            self._to_streams(applied, to_push)
             self._to_watchers(applied)
             self._live_jobs.note(applied.jobs)
+        for courier_id, sent in to_push.items():
+            self._push(courier_id, sent)
         projector.add(batch)
 
-    def _to_streams(self, applied: AppliedEvent) -> None:
+    def _push(self, courier_id: str, sent: list[Sent]) -> None:
         try:
-            self._sessions.publish(applied)
+            courier = queries.couriers(self._market()).get(courier_id)
+            for alert, until_us in alerts_of(sent, is_employed=bool(courier and courier.hourly_wage)).items():
+                self._pushes.send(courier_id, alert, until_us)
+        except Exception as error:
+            self._failures.report(Loop.SESSIONS, error, "making the alerts of a courier")
+
+    def _to_streams(self, applied: AppliedEvent, to_push: dict[str, list[Sent]]) -> None:
+        try:
+            for courier_id, message in self._sessions.publish(applied):
+                if courier_id in self._pushes.kept:
+                    to_push.setdefault(courier_id, []).append((applied, message))
         except Exception as error:
             self._failures.report(Loop.SESSIONS, error, "making the messages of a courier")
             # The app connects again and reads the courier's state, so it misses nothing.

@@ -330,11 +330,12 @@ class Sessions:
         """Return the number of open connections."""
         return sum(session.stream is not None for session in self._by_courier.values())
 
-    def publish(self, applied: AppliedEvent) -> None:
-        """Send the messages that an event causes to the couriers whom it concerns."""
+    def publish(self, applied: AppliedEvent) -> list[tuple[str, Message]]:
+        """Send the messages that an event causes to the couriers whom it concerns, and return both."""
         self._published = applied.event.sequence
-        for courier_id, message in self._recent.add(applied):
+        for courier_id, message in (sent := self._recent.add(applied)):
             self._send(courier_id, message)
+        return sent
 
     def _send(self, courier_id: str, message: Message) -> None:
         session = self._by_courier.get(courier_id)

@@ -70,7 +70,7 @@ def counts(sources: OverviewSources) -> dict[str, int]:
     Alerts are not counted, because they can follow from these numbers.
     """
     by_kind: Counter[int] = Counter(item.kind for item in rare_items(sources))
-    by_kind[STALE_POSITION] = len(sources.served.positions.stale_online(sources.served.clock.now()))
+    by_kind[STALE_POSITION] = len(sources.served.positions.with_old_position(sources.served.clock.now()))
     return {name: by_kind[kind] for kind, name in value_names(pb.AttentionKind).items() if kind}
 
 

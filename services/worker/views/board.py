@@ -116,7 +116,9 @@ class Board:
             break_start_time=whole.break_start_time if whole.HasField("break_start_time") else None,
         )
         # With its age, a position would change every board.
-        position = seen and courier_pb.LivePosition(position=seen.position, time=seen.time, stale=seen.stale)
+        position = seen and courier_pb.LivePosition(
+            position=seen.position, time=seen.time, stale=seen.stale, unreachable=seen.unreachable
+        )
         return pb.ListedCourier(courier=courier, live_position=position, connected=self._sessions.connected(courier_id))
 
 

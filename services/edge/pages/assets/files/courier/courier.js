@@ -15,6 +15,7 @@ import {
   updateQuestions,
 } from "/assets/courier/offers.js";
 import * as outbox from "/assets/courier/outbox.js";
+import { startAlerts, unsubscribe } from "/assets/courier/push.js";
 import * as shift from "/assets/courier/shift.js";
 import { endLabel, laterVisit, visitCard, visitControls, visitsOf, wrongCodeCard } from "/assets/courier/stops.js";
 import { stuckCard } from "/assets/courier/stuck_reports.js";
@@ -436,6 +437,7 @@ async function start() {
       await opening;
       stop();
       await shift.forget();
+      await unsubscribe().catch(() => {});
     }
   };
   const { person_id: courierId } = await startPage(["courier"], forget);
@@ -451,6 +453,7 @@ async function start() {
   document.head.append(el("link", { rel: "manifest", href: inMarket("/courier.webmanifest") }));
   navigator.serviceWorker?.register("/courier.js", { scope: "/courier" });
   shift.connect();
+  startAlerts(courierId);
 }
 
 if (isSecureContext) await start();

@@ -1,4 +1,5 @@
 // Open the courier's page without a network. With one, the page and its files always come from the server.
+// Show push alerts, also while the page is closed.
 const PAGE = "/courier";
 const CACHE = "courier";
 const PATIENCE_MS = 5000;
@@ -38,4 +39,23 @@ addEventListener("fetch", (event) => {
   const { pathname } = new URL(event.request.url);
   if (pathname === PAGE) event.respondWith(openPage(event));
   else if (pathname.startsWith("/assets/")) event.respondWith(openFile(event));
+});
+
+// Browsers end a subscription whose messages show nothing, so an alert also appears while the page is open.
+addEventListener("push", (event) => {
+  const { kind, title, url } = event.data.json();
+  const options = { tag: kind, renotify: true, data: url, icon: "/assets/courier/icon.png", vibrate: [250, 100, 250] };
+  event.waitUntil(registration.showNotification(title, options));
+});
+
+/** Bring the page to the front. A second window would take over from the first. */
+async function showPage(url) {
+  const windows = await clients.matchAll({ type: "window", includeUncontrolled: true });
+  const open = windows.find((one) => one.url.split("#")[0] === url);
+  await (open ? open.focus() : clients.openWindow(url));
+}
+
+addEventListener("notificationclick", (event) => {
+  event.notification.close();
+  event.waitUntil(showPage(event.notification.data));
 });

@@ -2,7 +2,9 @@
 
 import { ask, RETRY_MS, stream } from "/assets/shared/calls.js";
 import { button, el } from "/assets/shared/elements.js";
+import { epoch, span } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { market } from "/assets/shared/money.js";
 import { nameOf, names } from "/assets/shared/names.js";
 import { stopName } from "/assets/shared/stops.js";
 
@@ -146,9 +148,24 @@ const COURIER_STATES = {
 /** Return [text, tone] of a courier with their live position. */
 export function courierState({ courier, livePosition }) {
   if (courier.breakStartTime) return [gettext("on a break"), ""];
+  if (livePosition?.unreachable) return [gettext("not reachable"), "bad"];
   return livePosition?.stale
     ? [gettext("no position"), "bad"]
     : COURIER_STATES[courier.state.replace("COURIER_STATE_", "")];
+}
+
+/** Say how old a courier's position is, in whole minutes. */
+export function positionAge({ livePosition }) {
+  if (!livePosition || !market.time) return "";
+  const count = Math.floor((market.time - epoch(livePosition.time)) / 60);
+  return count < 1 ? gettext("Position just now") : gettext("Position {duration} ago", { duration: span(count * 60) });
+}
+
+/** Let positions age. The server sends no board for that. */
+export function setMarketTime(time) {
+  const before = board.couriers.map(positionAge).join();
+  market.time = time;
+  if (before !== board.couriers.map(positionAge).join()) notify();
 }
 
 /** Two letters that stand for a courier on the map and in the list: "Courier 12" is 12. */

@@ -9,6 +9,7 @@ import {
   nameOf,
   numberOf,
   onBoard,
+  positionAge,
   shortName,
   showMore,
 } from "/assets/desk/board.js";
@@ -110,6 +111,7 @@ function courierItem(one) {
     id,
     name: nameOf(id),
     state: courierState(one),
+    age: positionAge(one),
     vehicle: profile ? vehicleName(profile.vehicleType) : "",
     closing,
     stops: stopItems(plan, one.jobs && new Map(one.jobs.map((job) => [job.jobId, job]))),
@@ -118,7 +120,7 @@ function courierItem(one) {
   };
 }
 
-function courierRow({ id, name, state: [state, tone], vehicle, closing, stops, isChosen, isRelated }) {
+function courierRow({ id, name, state: [state, tone], age, vehicle, closing, stops, isChosen, isRelated }) {
   const facts = [state, vehicle, closing && gettext("last job")].filter(Boolean).join(" · ");
   const link = linkTo(
     "courier",
@@ -126,6 +128,7 @@ function courierRow({ id, name, state: [state, tone], vehicle, closing, stops, i
     el("span", { class: `pin courier ${tone || "off"}`, "aria-hidden": "true" }, initialsOf(id)),
     el("strong", { class: "cut" }, name),
     el("span", { class: `cut ${tone === "bad" ? "error" : "quiet"}` }, facts),
+    age && el("span", { class: "cut quiet age" }, age),
   );
   link.className = "person";
   link.ariaCurrent = isChosen ? "true" : null;

@@ -2,7 +2,7 @@
 
 import { linkTo, onChoice } from "/assets/desk/address.js";
 import { offerSound, showAttention, showLostServer } from "/assets/desk/attention.js";
-import { followBoard, refreshBoard } from "/assets/desk/board.js";
+import { followBoard, refreshBoard, setMarketTime } from "/assets/desk/board.js";
 import { startCourierList } from "/assets/desk/courier_list.js";
 import { showForecast } from "/assets/desk/forecast/panel.js";
 import { startJobList } from "/assets/desk/job_list.js";
@@ -95,7 +95,7 @@ function draw() {
 function showPresent(picture) {
   present = picture;
   market.currency = { code: picture.currency, digits: picture.currency_digits };
-  market.time = picture.time;
+  setMarketTime(picture.time);
   useTimeZone(picture.time_zone);
   $("market-name").textContent = picture.market_name || picture.market;
   $("clock").textContent = `${clockTime(picture.time)}${picture.speed === 1 ? "" : ` (${number(picture.speed)}×)`}`;

@@ -10,7 +10,7 @@ const TONES = [
   ["offered", gettext("offered")],
   ["info", gettext("en route")],
   ["good", gettext("free")],
-  ["bad", gettext("no position")],
+  ["bad", gettext("no position, or not reachable")],
 ];
 
 /**

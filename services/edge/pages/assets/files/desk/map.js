@@ -1,6 +1,6 @@
 // The map of the desk. A small market has a pin for each job and courier, and a large one has dots.
 import { choose, chosenId } from "/assets/desk/address.js";
-import { board, courierState, initialsOf, nameOf, onBoard } from "/assets/desk/board.js";
+import { board, courierState, initialsOf, nameOf, onBoard, positionAge } from "/assets/desk/board.js";
 import { dropTarget } from "/assets/desk/courier_list.js";
 import { heatOf, showLegend } from "/assets/desk/heat.js";
 import { inPast } from "/assets/desk/past.js";
@@ -101,7 +101,7 @@ function courierPin(one, chosenCourierId) {
     position: one.livePosition.position,
     text: initialsOf(courierId),
     class: `courier ${courierState(one)[1]}${chosen}`,
-    title: nameOf(courierId),
+    title: [nameOf(courierId), courierState(one)[0], positionAge(one)].filter(Boolean).join(" · "),
     onclick: onclick("courier", courierId),
     ...dropTarget(courierId),
   };

@@ -77,6 +77,7 @@ function versionOf({ kind, id }) {
     kind === "tour" && tourWith(id),
     courier?.state,
     livePosition?.stale,
+    livePosition?.unreachable,
     jobIds
       .map((jobId) => board.jobs.get(jobId))
       .map((job) => [job?.sequence, shortTime(job?.courier?.expectedDropoffTime)]),

@@ -1,0 +1,21 @@
+"""The sentences that reach a locked phone."""
+
+from enum import Enum
+
+from dispatcher.languages import N_
+
+
+class Alert(Enum):
+    """All that a push message says. It names no person and no place, because a locked screen shows it."""
+
+    OFFER = N_("You have a new offer")
+    RESERVATION = N_("You can reserve a job")
+    CONFIRMATION = N_("Confirm your reserved job")
+    ASSIGNMENT = N_("You have new work")
+    CHANGE_REQUEST = N_("A change needs your answer")
+    CHANGE = N_("Your route has changed")
+    CANCELLATION = N_("A job was cancelled")
+    MESSAGE = N_("You have a message")
+    OLD_POSITION = N_("Open the page to keep getting jobs")
+    OFFLINE = N_("Your shift has ended")
+    TEST = N_("Alerts work on this phone")

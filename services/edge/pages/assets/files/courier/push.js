@@ -1,0 +1,96 @@
+// Alerts that reach a locked phone, by Web Push. The service worker shows them.
+import { ask, inMarket } from "/assets/shared/calls.js";
+import { $, attempting, button, el, errorLine, toast } from "/assets/shared/elements.js";
+import { gettext } from "/assets/shared/language.js";
+
+const WANTED = "alerts";
+const RENEW_MS = 3_600_000;
+const isSupported = "PushManager" in window && "serviceWorker" in navigator;
+const problem = errorLine();
+let courierId;
+let shownAsOn;
+
+const isWanted = () => localStorage.getItem(WANTED) === courierId && Notification.permission === "granted";
+const tell = (request) => ask("CourierService/SetPushSubscription", { courierId, ...request });
+
+/** Subscribe with the market's key, and give the subscription to the server. */
+async function subscribe(test = false) {
+  const { pushManager } = await navigator.serviceWorker.ready;
+  const { publicKey } = await ask("CourierService/GetPushKey", { courierId });
+  const applicationServerKey = Uint8Array.from(atob(publicKey), (letter) => letter.charCodeAt(0));
+  const earlier = await pushManager.getSubscription();
+  if (earlier && `${new Uint8Array(earlier.options.applicationServerKey)}` !== `${applicationServerKey}`)
+    await earlier.unsubscribe();
+  const made = await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey }).catch(() => {
+    throw new Error(gettext("This browser cannot reach its push service. Try again, or use another browser."));
+  });
+  const { endpoint, keys } = made.toJSON();
+  await tell({ subscription: { endpoint, ...keys, pageUrl: location.origin + inMarket("/courier") }, test });
+}
+
+/** End the subscription in the browser, so that the next person on this phone gets no alerts of this one. */
+export async function unsubscribe() {
+  localStorage.removeItem(WANTED);
+  const registration = await navigator.serviceWorker?.getRegistration();
+  await (await registration?.pushManager?.getSubscription())?.unsubscribe();
+}
+
+async function turnOn() {
+  if ((await Notification.requestPermission()) !== "granted")
+    throw new Error(gettext("This page may not show notifications. Allow them in the settings of your phone."));
+  await subscribe();
+  localStorage.setItem(WANTED, courierId);
+  draw(true);
+}
+
+async function turnOff() {
+  await tell({});
+  await unsubscribe();
+  draw(false);
+}
+
+async function sendTest() {
+  await subscribe(true);
+  toast(gettext("The alert should come within seconds."));
+}
+
+function draw(isOn) {
+  if (isOn === shownAsOn) return;
+  shownAsOn = isOn;
+  const action = (text, work) => button(text, attempting(problem, work));
+  const help = gettext(
+    "An iPhone needs iOS 16.4 or later: choose Share, then Add to Home Screen, and open the page from there.",
+  );
+  const parts = isOn
+    ? [
+        el(
+          "div",
+          { class: "halves" },
+          action(gettext("Test the alert"), sendTest),
+          action(gettext("Turn off alerts"), turnOff),
+        ),
+      ]
+    : [
+        el("p", { class: "notice" }, gettext("Without alerts, you miss jobs while the phone is locked.")),
+        isSupported && action(gettext("Turn on alerts"), turnOn),
+        !/Android/.test(navigator.userAgent) && el("p", { class: "quiet" }, help),
+      ];
+  $("push").replaceChildren(...parts.filter(Boolean), problem);
+}
+
+/** Keep the server's subscription as the browser has it, and remove the alerts that the page now replaces. */
+async function renew() {
+  if (document.hidden || !localStorage.getItem(WANTED)) return;
+  if (!isWanted()) return turnOff();
+  for (const shown of await (await navigator.serviceWorker.ready).getNotifications()) shown.close();
+  await subscribe();
+}
+
+export function startAlerts(id) {
+  courierId = id;
+  draw(isSupported && isWanted());
+  const tryRenew = () => renew().catch(() => {}); // without a network, the last subscription stays
+  document.addEventListener("visibilitychange", tryRenew);
+  setInterval(tryRenew, RENEW_MS);
+  tryRenew();
+}

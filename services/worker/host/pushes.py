@@ -1,0 +1,183 @@
+"""Keep the push subscriptions of couriers' devices, and send alerts to them in the background."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+from collections.abc import Awaitable, Callable
+from functools import partial
+from http import HTTPStatus
+from operator import countOf
+
+import aiohttp
+from yarl import URL
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND
+from dispatcher.explain.alerts import Alert
+from dispatcher.explain.wording import CATALOGUE
+from dispatcher.log.sql import query
+from dispatcher.market import Market, queries
+from gig.v1.courier_service_pb2 import PushSubscription
+from gig.v1.snapshot_pb2 import KeptSubscription
+from services.calls.caller import Caller
+from services.runtime.clock import MarketClock
+from services.runtime.logs import redact_error
+from services.runtime.outbound import guarded_session, private_address_of
+from services.runtime.tasks import end_tasks
+from services.worker.host.memory import Database
+from services.worker.host.sign_outs import wall_us
+from services.worker.host.web_push import VAPID, sealed
+
+log = logging.getLogger(__name__)
+
+# The most subscriptions of a courier. The most messages in progress, for a courier and for a market.
+MAX_DEVICES, MAX_PER_COURIER, MAX_SENDING = 3, 12, 500
+# Wall seconds: the wait for a push service, the pause before each attempt, and the life of an alert without a deadline.
+TIMEOUT_S, PAUSES_S, LIFE_S = 10.0, (0.0, 2.0, 10.0), 3600
+# A locked phone cannot renew a JWT that lasts minutes, so its subscription lasts at least for a shift.
+SHIFT_S = 12 * 3600
+
+
+class Pushes:
+    """``market``: returns the market that is in memory now. ``allow_private``: send to private networks too.
+
+    ``kept``: the rows of the table, by courier. Some of their devices may have ended.
+    """
+
+    def __init__(
+        self, market: Callable[[], Market], database: Database, clock: MarketClock, *, allow_private: bool
+    ) -> None:
+        self._market, self._clock, self._allow_private = market, clock, allow_private
+        self._pool, self._market_id = database.pool, database.store.market_id
+        self.kept: dict[str, list[KeptSubscription]] = {}
+        self._writing = asyncio.Lock()
+        self._session: aiohttp.ClientSession | None = None
+        # The courier of each task.
+        self._tasks: dict[asyncio.Task[None], str] = {}
+
+    async def load(self) -> None:
+        """Read the table."""
+        async with self._writing:
+            rows = await self._pool.fetch(query("push_subscriptions"), self._market_id)
+            self.kept = {row["person_id"]: list(map(KeptSubscription.FromString, row["records"])) for row in rows}
+
+    async def close(self) -> None:
+        """Drop the messages in progress."""
+        await end_tasks(self._tasks)
+        session, self._session = self._session, None
+        if session is not None:
+            await session.close()
+
+    # --- subscriptions
+
+    def of(self, courier_id: str) -> list[KeptSubscription]:
+        """Return the subscriptions of those devices of a courier that are neither signed out nor expired."""
+        return [one for one in self.kept.get(courier_id, ()) if self._is_valid(courier_id, one)]
+
+    def _is_valid(self, courier_id: str, one: KeptSubscription) -> bool:
+        market = self._market()
+        if queries.is_signed_out(market, courier_id, one.device_id, int(one.signed_in_s * SECOND), one.states_sign_in):
+            return False
+        return wall_us() < one.expires_s * SECOND or queries.find_device(market, one.device_id, wall_us()) is not None
+
+    async def subscribe(self, caller: Caller, subscription: PushSubscription, language: str) -> None:
+        """Set the subscription of the caller's device. Raises InvalidField."""
+        new = KeptSubscription(
+            subscription=subscription,
+            language=language,
+            device_id=caller.device_id,
+            signed_in_s=caller.signed_in_s,
+            states_sign_in=caller.states_sign_in,
+            expires_s=max(caller.expires_s, wall_us() / SECOND + SHIFT_S),
+        )
+        try:
+            await asyncio.to_thread(_message, new, Alert.TEST, self._market().derived_key(VAPID))
+        except ValueError:
+            raise InvalidField("subscription", "needs valid URLs, and a point of P-256 in p256dh") from None
+        url = URL(subscription.endpoint)
+        if not self._allow_private and (url.scheme != "https" or await private_address_of(str(url.raw_host))):
+            raise InvalidField("subscription.endpoint", "must be an https URL outside private networks")
+        # The renewal of a JWT can give the same browser another device id.
+        await self.replace(
+            caller.person_id,
+            lambda one: one.device_id == new.device_id or one.subscription.endpoint == subscription.endpoint,
+            new,
+        )
+
+    async def replace(self, courier_id: str, ends: Callable[[KeptSubscription], bool], *new: KeptSubscription) -> None:
+        """Delete the courier's subscriptions that ``ends`` selects or whose devices have ended, and add new ones."""
+        async with self._writing:
+            others = sorted((one for one in self.of(courier_id) if not ends(one)), key=lambda one: one.expires_s)
+            kept = [*others, *new][-MAX_DEVICES:]
+            ids, records = [one.device_id for one in kept], [one.SerializeToString() for one in kept]
+            await self._pool.execute(query("set_push_subscriptions"), self._market_id, courier_id, ids, records)
+            self.kept[courier_id] = kept
+            if not kept:
+                del self.kept[courier_id]
+
+    def delete_ended(self) -> None:
+        """Delete the subscriptions of all devices that have ended, in the background."""
+        for courier_id, kept in self.kept.items():
+            if self.of(courier_id) != kept:
+                self._start(courier_id, partial(self.replace, courier_id, lambda _one: False))
+
+    # --- messages
+
+    def send(self, courier_id: str, alert: Alert, until_us: int = 0) -> None:
+        """Alert a courier's devices in the background. ``until_us``: the market time at which the alert expires."""
+        for one in self.of(courier_id):
+            self._start(courier_id, partial(self._deliver, courier_id, one, alert, until_us))
+
+    def _start(self, courier_id: str, work: Callable[[], Awaitable[None]]) -> None:
+        if len(self._tasks) >= MAX_SENDING or countOf(self._tasks.values(), courier_id) >= MAX_PER_COURIER:
+            log.warning("a push message was dropped: too many wait for their push service")
+            return
+        task = asyncio.create_task(_logging_failure(work))
+        self._tasks[task] = courier_id
+        task.add_done_callback(self._tasks.pop)
+
+    async def _deliver(self, courier_id: str, one: KeptSubscription, alert: Alert, until_us: int) -> None:
+        body, headers = await asyncio.to_thread(_message, one, alert, self._market().derived_key(VAPID))
+        for pause_s in PAUSES_S:
+            await asyncio.sleep(pause_s)
+            left_s = (until_us - self._clock.now()) / SECOND / self._clock.speed if until_us else LIFE_S
+            if left_s <= 0:
+                return
+            status = await self._post(one.subscription.endpoint, body, headers | {"TTL": str(int(left_s))})
+            if status and status < HTTPStatus.TOO_MANY_REQUESTS:
+                break
+        if status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
+            await self.replace(courier_id, lambda other: other.subscription == one.subscription)
+        elif not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
+            log.warning("the push service %s did not take a message: %s", service_of(one), status or "no response")
+
+    async def _post(self, url: str, body: bytes, headers: dict[str, str]) -> int:
+        """Return the HTTP status of the response, or 0 if none comes."""
+        if self._session is None:
+            self._session = guarded_session(allow_private=self._allow_private, timeout=aiohttp.ClientTimeout(TIMEOUT_S))
+        try:
+            exact = URL(url, encoded=True)
+            async with self._session.post(exact, data=body, headers=headers, allow_redirects=False) as response:
+                return response.status
+        except (aiohttp.ClientError, TimeoutError):
+            return 0
+
+
+def service_of(one: KeptSubscription) -> str:
+    """Return the host of a subscription's push service. The rest of the endpoint is a secret."""
+    return str(URL(one.subscription.endpoint).raw_host)
+
+
+def _message(one: KeptSubscription, alert: Alert, seed: bytes) -> tuple[bytes, dict[str, str]]:
+    title = CATALOGUE.language(one.language).gettext(alert.value)
+    content = {"kind": alert.name.lower(), "title": title, "url": one.subscription.page_url}
+    return sealed(one.subscription, json.dumps(content).encode(), seed)
+
+
+async def _logging_failure(work: Callable[[], Awaitable[None]]) -> None:
+    try:
+        await work()
+    except Exception as error:  # nobody waits for the result
+        log.warning("work on a push subscription failed: %s", redact_error(error))

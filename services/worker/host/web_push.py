@@ -1,0 +1,48 @@
+"""Encrypt (RFC 8291) and sign (RFC 8292) messages for the push services of browsers.
+
+Call ``sealed`` in a thread: the first call imports the libraries, which takes long.
+"""
+
+from __future__ import annotations
+
+import time
+from functools import lru_cache
+
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from yarl import URL
+
+from gig.v1.courier_service_pb2 import PushSubscription
+
+# The purpose for which a market derives the seed of its VAPID key from its secret.
+VAPID = "vapid key"
+HOUR_S, SIGNATURE_HOURS = 3600, 12
+
+
+def public_key(seed: bytes) -> bytes:
+    """Return the key with which browsers subscribe."""
+    return _private_key(seed).public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+
+
+def sealed(subscription: PushSubscription, content: bytes, seed: bytes) -> tuple[bytes, dict[str, str]]:
+    """Return the body and the headers of a message. Raises ValueError for a wrong key or URL."""
+    from pywebpush import WebPusher
+
+    keys = {"p256dh": subscription.p256dh, "auth": subscription.auth}
+    body = WebPusher({"endpoint": subscription.endpoint, "keys": keys}).encode(content)["body"]
+    service, site = str(URL(subscription.endpoint).origin()), f"https://{URL(subscription.page_url).raw_host}"
+    signature = _signature(seed, service, site, int(time.time() // HOUR_S))
+    return body, {"Authorization": signature, "Content-Encoding": "aes128gcm", "Urgency": "high"}
+
+
+@lru_cache
+def _signature(seed: bytes, service: str, site: str, hour: int) -> str:
+    """Return the same signature for an hour, so that push services can cache their check of it."""
+    from py_vapid import Vapid
+
+    claims = {"aud": service, "sub": site, "exp": (hour + SIGNATURE_HOURS) * HOUR_S}
+    return str(Vapid(_private_key(seed), {"no-strict": True}).sign(claims)["Authorization"])
+
+
+def _private_key(seed: bytes) -> ec.EllipticCurvePrivateKey:
+    return ec.derive_private_key(int.from_bytes(seed) % (ec.SECP256R1.group_order - 1) + 1, ec.SECP256R1())

@@ -1,0 +1,57 @@
+"""Choose the push alerts for the messages of a courier's stream.
+
+An alert also goes out while the stream is open, because a locked phone can hold a stream that it does not read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from dispatcher.core.times import micros
+from dispatcher.explain.alerts import Alert
+from dispatcher.market.couriers.decide import SILENT_PHONE
+from gig.v1 import courier_service_pb2 as pb
+from gig.v1 import job_pb2 as job_pb
+from services.worker.host.applied_event import AppliedEvent
+
+# The alerts of events that do not ask for an answer. None: not worth a ring. The notice of any other is a message.
+_OF_EVENT = {
+    "job_cancelled": Alert.CANCELLATION,
+    "job_handed_over": Alert.CHANGE,
+    "stop_changed": Alert.CHANGE,
+    "courier_offline": None,
+    "nudge_sent": None,
+    "work_reported_late": None,
+}
+
+Sent = tuple[AppliedEvent, pb.ConnectResponse]
+
+
+def alerts_of(sent: Sequence[Sent], *, is_employed: bool) -> dict[Alert, int]:
+    """Return the alerts for a courier's messages of one commit, each with the market time of its end, or 0."""
+    alerts: dict[Alert, int] = {}
+    accepted = {one.offer_closed.offer_id for _, one in sent if one.offer_closed.outcome == pb.OFFER_OUTCOME_ACCEPTED}
+    for applied, message in sent:
+        match kind := message.WhichOneof("message"):
+            case "offer" | "reservation_offer":
+                offer = message.offer if kind == "offer" else message.reservation_offer.offer
+                is_agreed = offer.offer_id in accepted
+                asked = Alert.OFFER if kind == "offer" else Alert.RESERVATION
+                until_us = 0 if is_agreed else micros(offer.expire_time)
+                alerts[Alert.ASSIGNMENT if is_agreed or is_employed else asked] = until_us
+            case "confirmation_request":
+                alerts[Alert.CONFIRMATION] = micros(message.confirmation_request.confirm_by_time)
+            case "change" if message.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+                alerts[Alert.CHANGE_REQUEST] = micros(message.change.expire_time)
+            case "notice" if applied.event.courier_offline.reason == SILENT_PHONE:
+                alerts[Alert.OFFLINE] = 0
+            case "job" | "notice" if not _is_by_courier(applied):
+                if alert := _OF_EVENT.get(applied.kind, Alert.MESSAGE if kind == "notice" else None):
+                    alerts[alert] = 0
+    if len(alerts) > 1:  # an operator's action comes with its notice, and should ring once
+        alerts.pop(Alert.MESSAGE, None)
+    return alerts
+
+
+def _is_by_courier(applied: AppliedEvent) -> bool:
+    return getattr(getattr(applied.event, applied.kind), "by", None) == job_pb.ACTOR_COURIER
