@@ -37,5 +37,6 @@ def test_only_public_data_is_open_to_clients_couriers_and_vendors_without_naming
 def test_only_operators_intervene_and_invite() -> None:
     of_operators = (path for path in METHODS if path.startswith(("OperationsService/", "AccessService/")))
     assert {path for path in of_operators if METHOD_TABLE[path].access.roles != {OPERATOR}} == {
-        "OperationsService/GetClientTariff"
+        "OperationsService/GetClientTariff",
+        *(f"AccessService/{name}" for name in ("CreateKey", "ListDevices", "SignOut")),  # for people's own keys
     }

@@ -184,13 +184,16 @@ async def test_positions_outside_a_shift_and_invalid_ones_are_acknowledged_and_t
     assert site.accepted == 0
 
 
-async def test_late_positions_keep_a_shift_open_and_leave_the_clock_alone(site: Site) -> None:
+async def test_late_positions_keep_a_shift_open_but_set_no_clock_and_make_nobody_reachable(site: Site) -> None:
     key = await site.tracker()
     await site.go_online()
     for _ in range(6):
         await site.market.pass_(100)
         await site.send(key, age_s=60)
     assert (site.accepted, site.market.host.positions.clock_offset_us("bo")) == (6, 0)
+    live = site.market.host.positions.live("bo")
+    assert live is not None
+    assert live.unreachable
 
 
 async def test_no_log_or_metric_holds_a_key(site: Site, caplog, monkeypatch) -> None:
