@@ -150,6 +150,8 @@ def _explain_offer(
     if key.kind == pb.DECISION_KIND_SURGE:
         decision.rule = "pass-through of surge"
         decision.sentence = sentences.surge_share(offered.pay, language)
+    elif offer.assigned:
+        decision.rule, decision.sentence = "employment", language.gettext(sentences.BY_THE_HOUR)
     else:
         decision.rule = "tariff"
         decision.sentence = sentences.price(sentences.PAY, offered.pay, decision.policy_version, language)
@@ -318,8 +320,9 @@ def _explain_asked_change(
 ) -> None:
     """Explain the new pay to the courier."""
     _add_change_inputs(decision, body.change)
-    decision.pay.CopyFrom(body.change.after.pay)
-    decision.sentence = sentences.asked(body.change, language)
+    if not body.paid_by_hour:
+        decision.pay.CopyFrom(body.change.after.pay)
+    decision.sentence = sentences.asked(body.change, language, by_hour=body.paid_by_hour)
 
 
 def _explain_answered_change(

@@ -39,13 +39,17 @@ def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH) -> Iterat
 
 def wage_sentences(wage: int, currency: str, language: Language = ENGLISH) -> list[str]:
     """Return the terms of a courier who is paid by the hour; none for a wage of 0. ``wage``: minor units."""
+    message = N_("You are paid by the hour: {amount} gross, also while you wait, but not during breaks.")
+    return [language.gettext(message, amount=amount(wage, currency, language)), *wage_rules(language)] if wage else []
+
+
+def wage_rules(language: Language) -> list[str]:
+    """Return the terms that all couriers with an hourly wage share."""
     messages = (
-        N_("You are paid by the hour: {amount} gross, also while you wait, but not during breaks."),
         N_("Jobs pay nothing more, except tips and expenses. Missing positions never hold your wages."),
         N_("The system ends a shift after {hours} hours. You can contest each correction of your timesheet."),
     )
-    hourly = amount(wage, currency, language)
-    return [language.gettext(one, amount=hourly, hours=LONG_SHIFT_US // HOUR_US) for one in messages] if wage else []
+    return [language.gettext(one, hours=LONG_SHIFT_US // HOUR_US) for one in messages]
 
 
 def comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:

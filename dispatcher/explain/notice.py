@@ -13,7 +13,7 @@ from google.protobuf.duration_pb2 import Duration
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import SECOND, span
-from dispatcher.explain.guarantees import guarantees, wage_sentences
+from dispatcher.explain.guarantees import guarantees, wage_rules, wage_sentences
 from dispatcher.languages import ENGLISH, N_, Language, quantities, reasons
 from dispatcher.languages.quantities import amount
 from dispatcher.money.tariffs import band_reason, urgency_reason, zone_reason
@@ -22,21 +22,27 @@ from gig.v1 import policy_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
 
-def short_notice(policy: pb.Policy, language: Language = ENGLISH) -> list[str]:
-    """Return the notice as short paragraphs, one for each topic."""
-    return [" ".join(sentences) for sentences in _topics(policy, language)]
+def short_notice(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
+    """Return the notice as short paragraphs, one for each topic. ``is_mixed``: describe both ways of pay."""
+    return [" ".join(sentences) for sentences in _topics(policy, language, is_mixed)]
 
 
-def changed_sentences(before: pb.Policy, after: pb.Policy, language: Language = ENGLISH) -> tuple[list[str], list[str]]:
+def changed_sentences(
+    before: pb.Policy, after: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False
+) -> tuple[list[str], list[str]]:
     """Return the sentences of the notice and about offers that no longer hold, and those that are new."""
     old, new = (
-        [sentence for topic in (*_topics(one, language), offer_sentences(one, language)) for sentence in topic]
+        [
+            sentence
+            for topic in (*_topics(one, language, is_mixed), offer_sentences(one, language))
+            for sentence in topic
+        ]
         for one in (before, after)
     )
     return [sentence for sentence in old if sentence not in new], [sentence for sentence in new if sentence not in old]
 
 
-def _topics(policy: pb.Policy, language: Language) -> list[list[str]]:
+def _topics(policy: pb.Policy, language: Language, is_mixed: bool) -> list[list[str]]:
     automated = N_(
         "The system decides by itself who gets an offer, what a job pays, who is at fault for a cancellation, and "
         "which ratings count."
@@ -51,12 +57,20 @@ def _topics(policy: pb.Policy, language: Language) -> list[list[str]]:
         [sentence for tariff in policy.pays for sentence in _pay(tariff, policy, language)],
         [*guarantees(policy, language)] or [language.gettext("No pay is guaranteed beyond that of each job.")],
     ]
+    pay = [hourly] if hourly else by_job
+    if is_mixed:
+        both = N_("Some couriers are paid by the hour, and others by the job. Your own page shows your terms.")
+        pay = [
+            [language.gettext(both)],
+            [language.gettext("If you are paid by the hour:"), *(hourly or wage_rules(language))],
+            *([language.gettext("If you are paid by the job:"), *topic] for topic in by_job),
+        ]
     return [
         [*_monitoring(policy.privacy, language)],
         [language.gettext(automated)],
         [*_matching(policy.matching, language)],
         [*_declining(policy, language)],
-        *([hourly] if hourly else by_job),
+        *pay,
         [language.gettext(held)],
         standing_rule_sentences(policy, language) or [language.gettext("No rule changes the standing of accounts.")],
         [language.gettext(by_humans)],

@@ -93,9 +93,24 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -
         if is_removed or not is_held:
             _show_block(stop.place)
     if job.courier_id not in ("", courier_id) and job.state != OFFERED:  # it has gone to another courier
-        _clear(job, "courier_id", "offer_id", "pay", "money")
+        _clear(job, "courier_id", "offer_id", "pay", "money", "paid_by_hour")
+    elif job.paid_by_hour:
+        hide_pay(job)
     if job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
         job.ClearField("change")  # the client may never accept it, or asked an earlier courier
+
+
+def hide_pay(priced: job_pb.Job | job_pb.JobChange) -> None:
+    """Set the pay by the job to 0, in place, for a courier who is paid by the hour. The currency stays."""
+    parts: tuple[job_pb.Job | job_pb.JobTerms, ...]
+    if isinstance(priced, job_pb.Job):
+        parts = (priced,)
+    else:
+        parts, priced.pay_difference_minor_units = (priced.before, priced.after), 0
+    for part in parts:
+        if part.HasField("pay"):
+            part.pay.ClearField("lines")
+            part.pay.total.minor_units = 0
 
 
 def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> None:
@@ -133,7 +148,7 @@ def redact_job_for_client(job: job_pb.Job) -> None:
     Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
     The share of pay that is held shows how near the courier came to a stop.
     """
-    _clear(job, "pickup_distance_metres", "entered_by")
+    _clear(job, "pickup_distance_metres", "entered_by", "paid_by_hour")
     if job.money.held_minor_units or job.money.refused_minor_units:
         for name in ("pay", "platform", "surge_paid", "held", "refused"):
             job.money.ClearField(f"{name}_minor_units")

@@ -33,6 +33,7 @@ _CONSEQUENCES = {
 
 OFFER_BY_OPERATOR = N_("An operator chose you for this job. Their decision {decision_id} gives the reason.")
 
+BY_THE_HOUR = N_("You are paid by the hour, so this job has no pay of its own.")
 RESERVED = N_("You had reserved this job and confirmed it.")
 RESUMED = N_("You had accepted this job before your phone fell silent, and have reported work on it.")
 NO_CONSEQUENCE = N_("This has no other consequence for you.")
@@ -520,14 +521,14 @@ def quoted(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
     )
 
 
-def asked(change: job_pb.JobChange, language: Language) -> str:
+def asked(change: job_pb.JobChange, language: Language, *, by_hour: bool = False) -> str:
     """Explain to the courier how a change affects work and pay."""
     before, after = _trip(change.before, language), _trip(change.after, language)
     trip = language.gettext("The trip was {before}, and would be {after}.", before=before, after=after)
     return joined(
         language.gettext("The client asks for a change of job {job}.", job=change.job_id),
-        price(NEW_PAY, change.after.pay, change.policy_version, language),
-        _earlier(change.before.pay.total, language),
+        language.gettext(BY_THE_HOUR) if by_hour else price(NEW_PAY, change.after.pay, change.policy_version, language),
+        "" if by_hour else _earlier(change.before.pay.total, language),
         trip + pickup(change, language),
         language.gettext("You decide: declining has no consequences."),
     )

@@ -40,7 +40,9 @@ class Population:
         engaged_us = self.online_us - phases_us[:, WAITING]
         # The same as CourierRecord.this_week, for all couriers at once.
         couriers = self.couriers
-        self.online_h = (self.online_us - [courier.at_week_start.online_us for courier in couriers]) / HOUR_US
+        self.online_h = (
+            self.online_us - [one.at_week_start.online_us - one.corrected_us for one in couriers]
+        ) / HOUR_US
         self.engaged_h = (engaged_us - [courier.at_week_start.engaged_us for courier in couriers]) / HOUR_US
         self.earned = np.array([courier.earned - courier.at_week_start.earned for courier in couriers], np.float64)
         self.km = np.array([courier.metres - courier.at_week_start.metres for courier in couriers], np.float64) / 1000

@@ -94,6 +94,7 @@ class Evidence:
     ``open_us``: the period's time online in shifts that had not ended with it. ``people_behind``: the number of
     people whose pay was held, who got replies to contests, and who gave opinions in reviews, by the family of these
     sums. ``names``: the operator and the contact person in the last policy on the log. They are not part of the hash.
+    ``is_mixed``: whether some couriers are paid by the hour and others by the job, at the end of the period.
     """
 
     market_id: str
@@ -107,6 +108,7 @@ class Evidence:
     open_us: int
     people_behind: dict[str, int]
     names: policy_pb.NoticePolicy
+    is_mixed: bool = False
 
     @property
     def policy(self) -> policy_pb.Policy:
@@ -179,6 +181,8 @@ class Collector:
         self._counted: Counter[str] = Counter()
         self._followed: dict[str, _Followed] = {}
         self._statuses: dict[str, str] = {}
+        # Whether a person is paid by the hour; None if the policy decides.
+        self._by_hour: dict[str, bool | None] = {}
         self._stretches: list[Stretch] = []
         self._announced: events_pb.PolicyAnnounced | None = None
         self._market_id, self._names = "", policy_pb.NoticePolicy()
@@ -266,6 +270,7 @@ class Collector:
             open_us,
             behind,
             self._names,
+            is_mixed=(not self._stretches[-1].policy.employment.hourly_wage) in self._by_hour.values(),
         )
 
     # --- Days
@@ -304,7 +309,7 @@ class Collector:
             if self._in_period and (work := _change(followed.counted, sums)):
                 followed.person.work.setdefault(index, Counter()).update(work)
                 followed.person.by_week.setdefault(self._day.toordinal() - self._day.weekday(), Counter()).update(work)
-                followed.today_us += work.get("online_us", 0)
+                followed.today_us += work.get("online_us", 0) - work.get("corrected_us", 0)
                 before, after = followed.record.under_both_policies()
                 if is_comparable((before, after)):  # without distances, which depend on positions
                     followed.person.pairs[index] = replace(before, metres=0), replace(after, metres=0)
@@ -317,7 +322,7 @@ class Collector:
         reviews, nudges = measures[MeaningfulReviews], measures[Nudges]
         families: dict[str, Mapping[str, int]] = {
             "pay": money.pay,
-            "jobs": {"net_fares": money.fares.total() - money.taxes.total(), "pay": money.job_pay.total()},
+            "jobs": {"net_fares": money.fares.total() - money.taxes.total(), "pay": money.pay_for_jobs()},
             "offers": self._records.offers.outcomes,
             "decisions": measures[Decisions].totals(),
             "explained": measures[Decisions].explained,
@@ -345,6 +350,9 @@ class Collector:
                 fill_in(self._announced.policy)
             case "courier_online":
                 self._follow(event.courier_online.courier_id)
+            case "profile_set":
+                profile = event.profile_set.profile
+                self._by_hour[profile.person_id] = profile.hourly_wage > 0 if profile.HasField("hourly_wage") else None
             case "offer_made":
                 tallies.update(_comparison(event.offer_made.offer.reason, self._stretches[-1].policy))
             case "job_rated" if event.job_rated.rating.rated_id in couriers:
@@ -401,7 +409,7 @@ def _work_of(courier: CourierRecord) -> Counter[str]:
     """Return the sums of a record: microseconds, minor units and counts. ``earned`` has no tips."""
     totals = courier.totals()
     sums = Counter(online_us=totals.online_us, engaged_us=totals.engaged_us, earned=totals.earned)
-    sums.update(offers=courier.offers_made, jobs=courier.jobs_done)
+    sums.update(offers=courier.offers_made, jobs=courier.jobs_done, corrected_us=courier.corrected_us)
     sums.update({f"pay/{line}": amount for line, amount in courier.pay.items()})
     sums.update({f"unpaid_us/{cause}": round(seconds * SECOND) for cause, seconds in courier.time.unpaid_s().items()})
     return sums

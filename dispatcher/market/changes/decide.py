@@ -144,6 +144,7 @@ def change_job(state: MarketState, request: ChangeJobRequest, context: Context) 
         accepted.change.state, accepted.change.courier_id = ASKED, job.courier_id
         accepted.change.needs_answer = True  # the job may have had no courier when it was priced
         accepted.change.releases_courier = plan is None
+        accepted.paid_by_hour = job.paid_by_hour
         _fill_etas(accepted.change, plan)
         set_time(accepted.change.expire_time, now_us + span(state.policy.offers.time_to_answer))
         return job.job_id

@@ -200,13 +200,14 @@ def requeued(job: job_pb.Job) -> events_pb.JobQueued:
 def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, why: Reason) -> events_pb.JobReleased:
     """Return the event that takes a job from its courier and returns it to the queue.
 
-    The amounts for this courier's detour to a moved pickup are removed from fare and pay.
+    The amounts for this courier's detour to a moved pickup are removed from fare and pay. A courier who is paid by
+    the hour may hand a job back, so that event names no fault.
     """
     return events_pb.JobReleased(
         job_id=job.job_id,
         courier_id=job.courier_id,
         reason=reason,
-        fault=fault,
+        fault=None if job.paid_by_hour and fault == job_pb.FAULT_COURIER else fault,
         why=why,
         way_fare_minor_units=detour_amount(job.fare),
         way_pay_minor_units=detour_amount(job.pay),

@@ -108,8 +108,9 @@ def job_released(state: MarketState, event: Event) -> None:
     if not body.no_room:
         exclude_courier(state, body.job_id, body.courier_id)
     remove_from_courier(state, body.courier_id, body.job_id, event, body)
-    if body.fault == job_pb.FAULT_COURIER and not state.couriers[body.courier_id].hourly_wage:
+    if body.fault == job_pb.FAULT_COURIER:
         record_conduct(state, body.courier_id, released=1.0)
+    if body.fault == job_pb.FAULT_COURIER or (not body.fault and state.is_hourly(body.courier_id)):
         note_setback(state, body.job_id, body.courier_id, body.reason)
 
 

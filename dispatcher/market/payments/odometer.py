@@ -19,7 +19,7 @@ from dispatcher.market.job_model.stops import route_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.money import floors
-from dispatcher.money.tariffs import BASIS_POINTS, price, rates_of, tariff_for
+from dispatcher.money.tariffs import BASIS_POINTS, PARCELS, URGENT, WEIGHT, ZONE, price, rates_of, tariff_for
 from geo.positions.presence import Reach, Sightings, without_outliers
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -163,6 +163,14 @@ def _worth(state: MarketState, job: job_pb.Job, metres: int, seconds: int) -> in
     by_tariff = price(
         types_pb.Price(), rates, metres, max(seconds, planned_s), min(len(route_of(job)) - 2, metres // JITTER_M)
     )
+    fixed, for_load = (
+        sum(line.minor_units for line in job.pay.lines if line.kind in kinds)
+        * metres
+        // max(job.trip_distance_metres, metres, 1)
+        for kinds in ((ZONE, URGENT), (PARCELS, WEIGHT))
+    )
+    # Positions prove no load, and an order can state any. So a load at most doubles what the trip earns.
+    by_tariff += fixed + min(for_load, by_tariff + fixed)
     rules = (rule for policy in policies for rule in policy.floor.per_job if rule.kind == job.kind)
     return (
         max([by_tariff, *(floors.job_due(rule, seconds, metres) for rule in rules)]) * min(metres, JITTER_M) // JITTER_M

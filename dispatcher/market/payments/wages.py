@@ -27,16 +27,16 @@ def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
     Other rules draft the same amounts for everybody. ``Job.pay`` stays, because the job can pass to a courier who is
     paid by the job.
     """
-    for event in events if state.columns.hourly else ():
+    for event in events if state.columns.hourly or state.policy.employment.hourly_wage else ():
         match body := getattr(event, event.WhichOneof("body")):
-            case events_pb.OfferMade() | events_pb.ReservationOffered() if state.is_hourly(body.offer.courier_id):
+            case events_pb.OfferMade() if state.is_hourly(body.offer.courier_id):
                 _clear_offer(body.offer)
+            case events_pb.ReservationOffered() if state.will_be_hourly(body.offer.courier_id):
+                _clear_offer(body.offer)
+            case events_pb.ReservationEnded() if state.will_be_hourly(body.courier_id):
+                _leave_to_platform(body.postings)
             case (
-                events_pb.JobCompleted()
-                | events_pb.JobFailed()
-                | events_pb.JobCancelled()
-                | events_pb.JobHandedOver()
-                | events_pb.ReservationEnded()
+                events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() | events_pb.JobHandedOver()
             ) if state.is_hourly(body.courier_id):
                 _leave_to_platform(body.postings)
             case events_pb.OperatorActed(intervention=about) if state.is_hourly(about.courier_id):

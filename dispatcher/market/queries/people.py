@@ -280,10 +280,15 @@ def couriers_on_break(market: Market) -> list[str]:
     return [courier_id for courier_id in hourly if market.state.couriers[courier_id].HasField("break_start_time")]
 
 
-def policy_for(market: Market, person_id: str) -> policy_pb.Policy:
-    """Return a copy of the policy in force, with the wage of a person's next shift."""
-    own = copied(market.state.policy)
-    own.employment.hourly_wage = market.state.next_hourly_wage(person_id)
+def is_paid_by_hour(market: Market, courier_id: str) -> bool:
+    """Return whether a courier's present or next shift is paid by the hour."""
+    return market.state.will_be_hourly(courier_id)
+
+
+def policy_for(market: Market, person_id: str, policy: policy_pb.Policy | None = None) -> policy_pb.Policy:
+    """Return a copy of a policy, or of the one in force, with the wage of a person's next shift."""
+    own = copied(policy or market.state.policy)
+    own.employment.hourly_wage = market.state.next_hourly_wage(person_id, policy)
     return own
 
 

@@ -106,7 +106,8 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         key = job.job_id, courier.courier_id
         if key in state.interrupted and (offered.handed_over or not state.interrupted[key].advance_minor_units):
             del state.interrupted[key]
-        if not courier.hourly_wage:  # their offers state no pay, but the next courier of the job may need it
+        job.paid_by_hour = courier.hourly_wage > 0
+        if not job.paid_by_hour:  # their offers state no pay, but the next courier of the job may need it
             job.pay.CopyFrom(offered.pay)
         job.was_reserved = bool(offer.reservation_offer_id)
     accepted = [offered.job_id for offered in offer.jobs]

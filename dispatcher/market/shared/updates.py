@@ -74,7 +74,7 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
     if job.courier_id:
         job.courier_id = job.offer_id = ""
         job.stops[FIRST].ClearField("arrive_time")
-        for passed in ("assign_time", "announced_pickup_time"):
+        for passed in ("assign_time", "announced_pickup_time", "paid_by_hour"):
             job.ClearField(passed)
     state.queue[job.job_id] = state.job_row(job.job_id)
     state.push_wait_limit(job)

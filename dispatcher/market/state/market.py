@@ -258,14 +258,19 @@ class MarketState:
             return replace(rules, rates={kind: (rates_of(fare, policy.currency_code), rules.rates[kind][1])})
         return rules
 
-    def next_hourly_wage(self, courier_id: str) -> int:
+    def next_hourly_wage(self, courier_id: str, policy: policy_pb.Policy | None = None) -> int:
         """Return the wage of a shift that the courier begins now, in minor units; 0 if they are paid by the job."""
         profile = self.profiles.get(courier_id)
-        return (profile if profile and profile.HasField("hourly_wage") else self.policy.employment).hourly_wage
+        usual = (policy or self.policy).employment
+        return (profile if profile and profile.HasField("hourly_wage") else usual).hourly_wage
 
     def is_hourly(self, courier_id: str) -> bool:
         """Return whether the courier's present or last shift is paid by the hour."""
         return self.courier_index.get(courier_id) in self.columns.hourly
+
+    def will_be_hourly(self, courier_id: str) -> bool:
+        """Return whether the courier's present or next shift is paid by the hour."""
+        return self.is_hourly(courier_id) if self.is_online(courier_id) else self.next_hourly_wage(courier_id) > 0
 
     def client_tariff(self, client_id: str) -> transparency_pb.ClientTariff:
         """Return the present tariff of a client. It has no fares if those of the policy apply."""

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from dispatcher.core.times import occurred_us
+from dispatcher.core.times import micros, occurred_us, span
 from dispatcher.measures.recording import jobs
-from dispatcher.measures.recording.calendar import count_all_time, follow_time_zone
+from dispatcher.measures.recording.calendar import count_all_time, follow_time_zone, week_end_after
 from dispatcher.measures.recording.steps import end_shift, settle_other, up_to_now
 from dispatcher.measures.records.couriers import WAITING, CourierRecord
 from dispatcher.measures.records.jobs import Payment
@@ -76,11 +76,28 @@ def queue_left(body: events_pb.QueueLeft, records: Records) -> None:
 
 
 def paid_without_job(
-    body: events_pb.TipAdded | events_pb.ReviewDecided | events_pb.OperatorActed | events_pb.ReservationEnded,
+    body: events_pb.TipAdded | events_pb.ReviewDecided | events_pb.ReservationEnded,
     records: Records,
 ) -> None:
-    """Record a tip, a correction by a human, or the compensation for a reservation."""
+    """Record a tip, or the compensation for a reservation."""
     settle_other(records, body.postings)
+
+
+def operator_acted(body: events_pb.OperatorActed, records: Records) -> None:
+    """Record a correction of money, and the hours of a corrected shift. No correction removes time spent on jobs."""
+    payment, about = settle_other(records, body.postings), body.intervention
+    if not about.HasField("shift") or (courier := records.couriers.get(payment.courier_id)) is None:
+        return
+    is_past = week_end_after(records, micros(about.shift.start_time)) < records.week_end_us
+    if payment.courier_id in records.online:
+        up_to_now(records, payment.courier_id)
+    totals = courier.at_week_start if is_past else courier.this_week()
+    added_us = max(span(about.shift.worked) - span(about.earlier_shift.worked), totals.engaged_us - totals.online_us)
+    courier.corrected_us += added_us
+    courier.shift_settled_us += added_us
+    if is_past:
+        courier.at_week_start.online_us += added_us
+        courier.at_week_start.earned += payment.pay
 
 
 def round_settled(body: events_pb.RoundSettled, records: Records) -> None:
@@ -163,7 +180,7 @@ RECORDING: dict[str, Callable[[Any, Records], None]] = {
     "reservation_ended": paid_without_job,
     "tip_added": paid_without_job,
     "period_settled": period_settled,
-    "operator_acted": paid_without_job,
+    "operator_acted": operator_acted,
     "review_opened": review_opened,
     "review_decided": review_decided,
 }

@@ -168,6 +168,8 @@ class CourierRecord:
     on_break: bool = False
 
     time: TimeSpent = field(default_factory=TimeSpent)
+    # The time that corrections have added to the timesheet. It counts for earnings an hour, but has no phase.
+    corrected_us: int = 0
     metres: float = 0.0
     # By pay line; ``earned`` is their sum without tips.
     pay: dict[str, int] = field(default_factory=dict)
@@ -188,7 +190,7 @@ class CourierRecord:
 
     def totals(self) -> Totals:
         waiting, *engaged = self.time.phases_us
-        return Totals(waiting + sum(engaged), sum(engaged), self.earned, self.metres)
+        return Totals(waiting + sum(engaged) + self.corrected_us, sum(engaged), self.earned, self.metres)
 
     def since(self, earlier: Totals) -> Totals:
         """Return the difference between the present totals and earlier ones."""
@@ -209,7 +211,7 @@ class CourierRecord:
 
         Otherwise a change of policy within a shift or a pay period would seem to raise pay. Return the time online.
         """
-        online_us, before_us = self.time.online_us, self.at_policy_start.online_us - settled_us
+        online_us, before_us = self.totals().online_us, self.at_policy_start.online_us - settled_us
         if amount and before_us > 0:
             covered_us = max(online_us - settled_us, before_us)
             self.at_policy_start.earned += amount * before_us // covered_us

@@ -144,6 +144,10 @@ class MoneyTotals:
         else:
             self.other_fares += payment.fare
 
+    def pay_for_jobs(self) -> int:
+        """Return the pay of ended jobs, and the wages of ended shifts."""
+        return self.job_pay.total() + self.pay["wages"]
+
     def all_fares(self) -> int:
         return sum(self.fares.values()) + self.other_fares
 

@@ -92,7 +92,7 @@ def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Secti
     policy = evidence.policy
     automated = [w.gettext(words) for kind, words in _AUTOMATED.items() if kind != "surge" or policy.HasField("surge")]
     sections: list[tuple[str, list[Block]]] = [
-        (N_("In short (article 9(3))"), [Bullets(short_notice(policy, w.market))]),
+        (N_("In short (article 9(3))"), [Bullets(short_notice(policy, w.market, is_mixed=evidence.is_mixed))]),
         (N_("What changes soon (article 9(3))"), [*_announced(evidence, w)]),
         (N_("What is monitored (article 9(1)(a))"), [*_monitoring(w)]),
         (
@@ -111,7 +111,7 @@ def _announced(evidence: Evidence, w: Words) -> Iterator[Block]:
         return
     time = w.language.moment(moment(evidence, micros(evidence.announced.effective_time)))
     yield w.text(N_("A new policy takes effect on {time}."), time=time)
-    old, new = changed_sentences(evidence.policy, evidence.announced.policy, w.market)
+    old, new = changed_sentences(evidence.policy, evidence.announced.policy, w.market, is_mixed=evidence.is_mixed)
     for heading, sentences in ((N_("This no longer applies then:"), old), (N_("This applies from then on:"), new)):
         if sentences:
             yield from (w.text(heading), Bullets(sentences))

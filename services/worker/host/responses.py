@@ -122,10 +122,18 @@ def _finish_job_for_courier(job: job_pb.Job, recipient: Recipient) -> None:
     job.ClearField("cash")  # WatchOffers finishes a message when it is queued, and again when it leaves
     job.cash.extend(cash_due(job))
     privacy.redact_job_for_courier(job, recipient.person_id, is_held=_holds(recipient, job.job_id))
+    if not job.HasField("assign_time"):  # later, the job says how it is paid
+        _hide_pay_if_hourly(job, recipient)
 
 
 def _finish_change_for_courier(change: job_pb.JobChange, recipient: Recipient) -> None:
     privacy.redact_change_for_courier(change, is_held=_holds(recipient, change.job_id))
+    _hide_pay_if_hourly(change, recipient)
+
+
+def _hide_pay_if_hourly(priced: job_pb.Job | job_pb.JobChange, courier: Recipient) -> None:
+    if courier.market is not None and queries.is_paid_by_hour(courier.market, courier.person_id):
+        privacy.hide_pay(priced)
 
 
 def _finish_offer_for_courier(offer: offer_pb.Offer, recipient: Recipient) -> None:

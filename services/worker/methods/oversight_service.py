@@ -69,7 +69,10 @@ class OversightService:
                 response.announced.ClearField("operator_id")
             coming = copied(response.announced.policy)
             fill_in(coming)  # as it will be in force
-            ending, new = changed_sentences(present, coming, language)
+            before, after = (
+                queries.policy_for(self._served.market, call.caller.person_id, one) for one in (present, coming)
+            )
+            ending, new = changed_sentences(before, after, language)
             rows = await asyncio.to_thread(_differences, present, coming)
             response.announced_change.CopyFrom(
                 pb.PolicyChange(ending_sentences=ending, new_sentences=new, differences=rows)

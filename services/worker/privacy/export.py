@@ -15,7 +15,7 @@ import asyncpg
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
-from dispatcher.core.events import bodies_with
+from dispatcher.core.events import bodies_with, shift_in
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import (
@@ -94,6 +94,7 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
             "jobs.jsonl": _jobs(pool, market_id, person_id),
             "series.jsonl": _series(pool, market_id, person_id),
             "shifts.jsonl": _shifts(pool, market_id, person_id),
+            "timesheet.jsonl": _timesheet(pool, market_id, person_id),
             "pay.jsonl": _pay(pool, market_id, person_id, transfers=False),
             "transfers.jsonl": _pay(pool, market_id, person_id, transfers=True),
             "ratings_received.jsonl": _ratings(pool, market_id, person_id, received=True),
@@ -201,6 +202,12 @@ async def _series(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIt
 async def _shifts(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     async for row in _rows(pool, "phases_of_person", market_id, person_id):
         yield {"time": _moment(row["time"]), "phase": PHASES[row["phase"]]}
+
+
+async def _timesheet(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
+    """Yield the latest version of each shift that is paid by the hour. The decisions have its corrections."""
+    async for row in _rows(pool, "shifts_of_month", market_id, person_id, datetime.min, datetime.max):
+        yield _plain(shift_in(events_pb.Event.FromString(row["body"])))
 
 
 async def _pay(pool: asyncpg.Pool, market_id: str, person_id: str, *, transfers: bool) -> AsyncIterator[Row]:

@@ -16,6 +16,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.months_pb2 import Shift
 from gig.v1.webhook_service_pb2 import Webhook
 from services.worker.privacy.work_log import EVENT_FIELDS, Fields
 
@@ -80,6 +81,7 @@ def schema() -> dict[str, Any]:
         "jobs": ref(job_pb.Job),
         "series": ref(series_pb.JobSeries),
         "shifts": _object(time=MOMENT, phase=TEXT),
+        "timesheet": ref(Shift),
         "pay": amount,
         "transfers": amount,
         "ratings_received": ref(rating_pb.Rating),

@@ -60,7 +60,7 @@ BODY_FIELDS: Fields = {
     "tip_added": PAYMENT,
     "period_settled": PAYMENT,
     "reservation_ended": PAYMENT,
-    "operator_acted": PAYMENT,
+    "operator_acted": PAYMENT | _fields(intervention=_fields("shift", "earlier_shift")),
     "review_decided": PAYMENT,
 }
 # The platform's leg of these events is its commission on the courier's job.

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import csv
 import io
+import json
+import zipfile
 from itertools import pairwise
 
 import pytest
@@ -132,3 +134,14 @@ async def test_a_break_with_a_load_aboard_outlasts_silence_and_a_restart(coop) -
         await here.report("job", "COMPLETED")
         totals = queries.job(here.market.host.market, "job").money
         assert totals.fare_minor_units > totals.pay_minor_units == 0
+
+
+async def test_the_personal_export_has_the_corrected_timesheet(coop) -> None:
+    async with coop(WAGE) as here:
+        await here.serve()
+        (shift,) = await shifts(here)
+        await correct(here, shift.shift_id, shift.start_time.seconds - HOUR, HOUR)
+        async with AsyncCourierClient(f"127.0.0.1:{here.market.port}", "bo", WALLET.token("courier", "bo")) as bo:
+            archive = zipfile.ZipFile(io.BytesIO(await bo.export_my_data()))
+        assert json.loads(archive.read("timesheet.jsonl"))["worked"] == "3600s"
+        assert b"earlier_shift" in archive.read("work_log.jsonl")

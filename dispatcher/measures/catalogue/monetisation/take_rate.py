@@ -23,7 +23,7 @@ class TakeRates:
     @on("job_completed")
     def add(self, body: events_pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
-        if job.net_fare > 0:
+        if job.net_fare > 0 and not records.couriers[body.courier_id].is_hourly:
             self.jobs.add((job.net_fare - job.pay) / job.net_fare, job.offer_id)
 
 
@@ -70,11 +70,12 @@ def kept_share(net_fares: int, pay: int) -> float | None:
 def take_rate(reading: Reading) -> Value:
     """The share of fares after tax that the platform keeps.
 
-    `all` is the share of all ended jobs together. The other values describe its distribution over completed jobs.
+    `all` is the share of all ended jobs together, after the wages of ended shifts. The other values describe its
+    distribution over completed jobs that are paid by the job.
     """
     money = reading.records.money
     net = money.fares.total() - money.taxes.total()
-    rates: dict[str, float | None] = {"all": kept_share(net, money.job_pay.total())}
+    rates: dict[str, float | None] = {"all": kept_share(net, money.pay_for_jobs())}
     return rates | {f"jobs {name}": value for name, value in summary(reading[TakeRates].jobs).items()}
 
 
@@ -88,7 +89,7 @@ class SurgeAmounts:
     def add(self, body: events_pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         self.amounts["charged"] += job.surge_fare
-        self.amounts["paid"] += job.surge_pay
+        self.amounts["paid"] += 0 if records.couriers[body.courier_id].is_hourly else job.surge_pay
 
 
 @measure(

@@ -269,7 +269,7 @@ def _hourly(basis: _Basis, prefix: str, sums: Sums) -> Iterator[Figure]:
 def _take_rates(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
     basis = _basis(evidence, whole.payments, evidence.usable(Content.PAYMENTS), Gap.PAYMENTS, Gap.COMMISSION)
     if market := evidence.records.market_records:  # a market counts top-ups and expenses of a job as its pay
-        yield basis.exact("take_rate", kept_share(market.money.fares.total(), market.money.job_pay.total()))
+        yield basis.exact("take_rate", kept_share(market.money.fares.total(), market.money.pay_for_jobs()))
     else:
         yield _share(basis, "take_rate", share_of_fares, whole)
         yield _share(basis, "take_rate_deductions_only", share_deducted, whole)

@@ -29,8 +29,9 @@ def at_the_door(**more: object) -> Bench:
     return bench
 
 
-def test_a_job_that_is_handed_back_is_listed_until_it_has_a_courier() -> None:
-    bench = Bench()
+@pytest.mark.parametrize("wage", [0, 1500])
+def test_a_job_that_is_handed_back_is_listed_until_it_has_a_courier(wage) -> None:
+    bench = Bench(policy.parse(f'extends = "plain"\n[employment]\nhourly_wage = {wage}', "test"))
     bench.assign()
     bench.progress("FAILED", reason="flat tyre")
     assert listed(bench) == [("bo", "flat tyre")]

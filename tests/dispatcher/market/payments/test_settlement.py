@@ -439,3 +439,21 @@ def test_a_client_can_contest_an_expense() -> None:
     assert decision.sentence == "The courier has added an expense to job job: toll. You pay $5.00."
     decide(bench, contest(bench, decision, person_id="ann"), outcome=OVERTURNED, compensation_minor_units=500)
     assert bench.balances() == (500, 0)
+
+
+# --- Surcharges
+
+
+@pytest.mark.parametrize(("per_kg", "drives", "is_held"), [(100, True, False), (100, False, True), (5000, True, True)])
+def test_the_trip_earns_its_surcharges_unless_a_stated_load_multiplies_the_pay(per_kg, drives, is_held) -> None:
+    chosen = policy.load("plain")
+    for tariff in chosen.pays:
+        tariff.per_kg = per_kg
+        tariff.zone_prices.add(amount=2000)
+    bench = PhoneBench(chosen)
+    bench.online()
+    bench.accept(dropoff=FAR, kind=DELIVERY, load=types_pb2.Load(parcels=1, weight_grams=10_000))
+    bench.progress("PICKED_UP")
+    bench.drive(FAR if drives else HERE, 600)
+    bench.progress("FAILED")
+    assert bool(bench.held()) == is_held

@@ -5,18 +5,29 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
-from dispatcher.core.commands import Command
+from dispatcher.core.commands import Command, CorrectShift
 from dispatcher.core.errors import WrongState
-from dispatcher.explain.notice import short_notice
+from dispatcher.core.messages import copied
+from dispatcher.core.times import HOUR_US, timestamp
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.explain.notice import changed_sentences, short_notice
 from dispatcher.market import queries
+from dispatcher.measures.catalogue.monetisation.take_rate import take_rate
 from dispatcher.measures.measures import Measures
+from dispatcher.measures.report import reading_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1.courier_service_pb2 import GoOfflineRequest, SetBreakRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
+from gig.v1.months_pb2 import CorrectShiftRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
-from tests.support.kit import Bench, intervention
+from services.reports.evidence import Collector
+from services.reports.request import Kind, Request
+from services.worker.host.responses import Recipient, finish
+from tests.support.kit import Bench, intervention, north, place_at
 from tests.support.logs import violations
+from tests.support.market.operations import AGREED, BY, assign
 
 OFFLINE = Command(GoOfflineRequest(courier_id="bo"))
 PAUSE, RESUME = (Command(SetBreakRequest(courier_id="bo", on_break=on)) for on in (True, False))
@@ -129,3 +140,74 @@ def test_the_notice_says_how_each_person_is_paid() -> None:
     bo, cy = (" ".join(short_notice(queries.policy_for(bench.market, name))) for name in ("bo", "cy"))
     assert ["by the hour: $36.00" in text for text in (bo, cy)] == [True, False]
     assert ["each ride pays" in text for text in (bo, cy)] == [False, True]
+
+
+def test_a_courier_by_the_job_learns_of_a_pay_cut_in_a_market_of_wages() -> None:
+    bench = employing()
+    bench.do(Command(SetProfileRequest(person_id="cy", hourly_wage=0), caller_id="olu"))
+    present, coming = (copied(queries.policy(bench.market)) for _ in range(2))
+    coming.pays[0].per_km -= 1
+    for name, is_concerned in {"bo": False, "cy": True}.items():
+        _, new = changed_sentences(*(queries.policy_for(bench.market, name, one) for one in (present, coming)))
+        assert bool(new) == is_concerned
+
+
+@pytest.mark.parametrize("usual", [0, 3600])
+@pytest.mark.parametrize("own", [0, 1500])
+def test_the_full_notice_has_each_way_in_which_somebody_is_paid(usual, own) -> None:
+    bench, collector = employing(usual), Collector(Request(Kind.NOTICE))
+    bench.do(Command(SetProfileRequest(person_id="cy", hourly_wage=own), caller_id="olu"))
+    for event in bench.log:
+        collector.apply(event)
+    evidence = collector.finish()
+    text = " ".join(short_notice(evidence.policy, is_mixed=evidence.is_mixed))
+    assert ("your timesheet" in text, "each ride pays" in text) == (bool(usual or own), not (usual and own))
+
+
+@pytest.mark.parametrize("wage", [0, 3600])
+def test_only_a_courier_by_the_job_sees_pay_in_jobs_changes_and_explanations(wage) -> None:
+    bench = employing(wage)
+    bench.assign()
+    bench.do(Command(QuoteChangeRequest(job_id="job", client_id="ann", dropoff=Dropoff(place=place_at(north(3000))))))
+    bench.do(Command(ChangeJobRequest(job_id="job", client_id="ann", change_id=bench.job().change.change_id)))
+    finish(asked := copied(bench.job()), Recipient("courier", "bo", bench.market))
+    bench.progress("PICKED_UP")
+    bench.progress("COMPLETED")
+    bench.do(OFFLINE)
+    bench.do(Command(SetProfileRequest(person_id="bo", hourly_wage=3600 - wage), caller_id="olu"))
+    finish(ended := copied(bench.job()), Recipient("courier", "bo", bench.market))
+    for pay in (asked.pay, asked.change.before.pay, asked.change.after.pay, ended.pay):
+        assert (bool(pay.lines), bool(pay.total.minor_units), pay.total.currency_code) == (not wage, not wage, "USD")
+    own = [(event, key.decision_id) for event in bench.log for key in decisions_of(event) if key.person_id == "bo"]
+    assert any("$" in explain(*one, "bo", queries.policy(bench.market)).sentence for one in own) == (not wage)
+
+
+@pytest.mark.parametrize("wage", [0, 3600])
+def test_a_reservation_of_an_absent_courier_has_the_terms_of_their_next_shift(wage) -> None:
+    bench = employing(3600 - wage)
+    bench.do(Command(SetProfileRequest(person_id="cy", hourly_wage=1500), caller_id="olu"))
+    bench.online("cy")
+    bench.online()
+    bench.do(OFFLINE)
+    bench.do(Command(SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
+    bench.place(pickup_after=timestamp(bench.now + HOUR_US))
+    assign(bench, mode=AGREED)
+    assert any(event.reservation_offered.offer.pay.minor_units for event in bench.log) == (not wage)
+
+
+@pytest.mark.parametrize("days", [0, 7])
+def test_measures_follow_a_corrected_shift_in_its_own_week(days) -> None:
+    bench = employing()
+    bench.online()
+    bench.serve()
+    bench.wait(7200)
+    shift = bench.do(OFFLINE)[-1].courier_offline.shift
+    bench.wait(days * 86_400)
+    times = {"start_time": shift.start_time, "end_time": {"seconds": shift.start_time.seconds + 3600}}
+    asked = CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, **times, **BY)
+    bench.do(Command(CorrectShift(operator_id="olu", asked=asked, shifts=(shift,), until_us=bench.now)))
+    reading = reading_of(bench.log)
+    record, money = reading.records.couriers["bo"], reading.records.money
+    assert (record.totals().earned, record.totals().online_us) == (3600, HOUR_US)
+    assert (record.this_week().earned, record.this_week().online_us) == ((0, 0) if days else (3600, HOUR_US))
+    assert take_rate(reading)["all"] == pytest.approx(1 - 3600 / (money.fares.total() - money.taxes.total()))

@@ -1,0 +1,110 @@
+"""A rush in which couriers change between pay by the job and by the hour, with breaks, proposals and surcharges."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+
+from dispatcher.core import commands
+from dispatcher.core.commands import Command
+from dispatcher.core.events import shift_in
+from dispatcher.core.messages import copied
+from dispatcher.market import queries
+from dispatcher.measures.measures import Measures
+from dispatcher.money.ledger import COURIER
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1.job_pb2 import FAULT_COURIER
+from gig.v1.months_pb2 import CorrectShiftRequest, Shift
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
+from tests.dispatcher.market.engine.model_base import BY_OPERATOR
+from tests.dispatcher.market.engine.model_rush import NAMES
+from tests.dispatcher.market.engine.test_market_model import MarketModel
+from tests.support.kit import intervention
+
+
+class EmploymentModel(MarketModel):
+    def set_terms(self, chance: Random) -> None:
+        policy = copied(queries.policy(self.bench.market))
+        policy.employment.hourly_wage, policy.employment.propose = 1399, chance.random() < 0.4
+        for tariff in (*policy.fares, *policy.pays):
+            tariff.per_parcel, tariff.per_kg, tariff.urgent = (chance.randint(1, 300) for _ in range(3))
+            tariff.urgent_within.seconds = 2400
+            del tariff.zone_prices[:]
+            tariff.zone_prices.add(from_zone="west", amount=150)
+        self.bench.do(Command(SetPolicyRequest(operator_id="olu", policy=policy)))
+
+    def set_wage(self, chance: Random) -> None:
+        wanted = SetProfileRequest(person_id=chance.choice(NAMES), hourly_wage=chance.choice([0, 1500]))
+        self.bench.do(Command(wanted, caller_id="olu"))
+
+    def set_break(self, chance: Random) -> None:
+        self._try(Command(courier_pb.SetBreakRequest(courier_id=chance.choice(NAMES), on_break=chance.random() < 0.5)))
+        self.bench.wait(30)
+
+    def hand_back(self, chance: Random) -> None:
+        if held := [job for job in self._jobs() if job.courier_id]:
+            job = chance.choice(held)
+            progress = {"job_id": job.job_id, "step": "PROGRESS_STEP_FAILED", "reason": f"words of {job.courier_id}"}
+            self._try(Command(courier_pb.ReportProgressRequest(courier_id=job.courier_id, progress=progress)))
+
+    def end_long_shift(self, chance: Random) -> None:
+        self._try(Command(commands.EndLongShift(courier_id=chance.choice(NAMES))))
+
+    def assign_proposals(self) -> None:
+        names = {number: name for name, number in queries.numbers_by_id(self.bench.market).items()}
+        for one in list(queries.proposals(self.bench.market)):
+            assignment = {"courier_id": names[one.courier_number], "mode": "ASSIGNMENT_MODE_OFFER"}
+            tour = {"job_ids": one.job_ids, "as_tour": True, "assignment": assignment}
+            self.reached["proposal"] += self._try(intervention("assign_job", one.job_ids[0], **tour, **BY_OPERATOR))
+
+    def timesheet(self, name: str) -> list[Shift]:
+        """Return the latest version of each shift of a courier."""
+        log = self.bench.log
+        own = (
+            one for one in log if name in (one.courier_offline.courier_id, one.operator_acted.intervention.courier_id)
+        )
+        return list({shift.shift_id: shift for shift in map(shift_in, own) if shift.shift_id}.values())
+
+    def correct_shift(self, chance: Random) -> None:
+        if shifts := self.timesheet(name := chance.choice(NAMES)):
+            shift = chance.choice(shifts)
+            times = {"start_time": shift.start_time, "end_time": chance.choice([shift.start_time, shift.end_time])}
+            asked = CorrectShiftRequest(courier_id=name, shift_id=shift.shift_id, **times, **BY_OPERATOR)
+            correction = commands.CorrectShift(operator_id="olu", asked=asked, shifts=(shift,), until_us=self.bench.now)
+            self.reached["correction"] += self._try(Command(correction))
+
+    def teardown(self):
+        """Jobs bring an employed courier neither pay nor blame, and the measures have the wages of the timesheet."""
+        measures, wages = Measures(), Counter()
+        for event in self.bench.log:
+            measures.apply(event)
+            wages[event.courier_online.courier_id] = event.courier_online.hourly_wage
+            for end in (event.job_completed, event.job_failed, event.job_cancelled, event.job_handed_over):
+                assert not any(leg.account == COURIER and wages[leg.holder_id] for leg in end.postings.legs)
+            assert not (wages[event.job_released.courier_id] and event.job_released.fault == FAULT_COURIER)
+        for name, record in measures.records.couriers.items():
+            assert record.pay.get("wages", 0) == sum(shift.gross_minor_units for shift in self.timesheet(name))
+            assert min(*record.time.phases_us, *record.time.unpaid_s().values()) >= 0
+        super().teardown()
+
+
+def run_day(seed: int, reached: Counter[str], turns: int) -> None:
+    model, chance = EmploymentModel(reached), Random(seed)
+    model.open("shared", on_account=seed % 2 == 0, on_roads=False, wave=3, chance=chance)
+    model.set_terms(chance)
+    steps = model.set_terms, model.set_wage, model.hand_back, model.end_long_shift, model.correct_shift
+    for _ in range(turns):
+        model.rush(chance, steps=4)
+        model.assign_proposals()
+        chance.choice([*steps, model.set_break, model.set_break])(chance)
+        model.check_step()
+    model.teardown()
+
+
+def test_wages_breaks_proposals_and_surcharges_break_no_invariant(size):
+    reached = Counter()
+    for seed in range(size(1, 10)):
+        run_day(seed, reached, size(12, 40))
+    if size.is_full:
+        assert {"proposal", "correction", "courier_break_set", "job_handed_over", "job_completed"} <= set(+reached)
