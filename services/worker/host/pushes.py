@@ -38,6 +38,8 @@ MAX_DEVICES, MAX_PER_COURIER, MAX_SENDING = 3, 12, 500
 TIMEOUT_S, PAUSES_S, LIFE_S = 10.0, (0.0, 2.0, 10.0), 3600
 # A locked phone cannot renew a JWT that lasts minutes, so its subscription lasts at least for a shift.
 SHIFT_S = 12 * 3600
+# The push service refuses the market's key, or does not know the subscription. The phone must not count as reachable.
+ENDED = HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND, HTTPStatus.GONE
 
 
 class Pushes:
@@ -148,9 +150,9 @@ class Pushes:
             status = await self._post(one.subscription.endpoint, body, headers | {"TTL": str(int(left_s))})
             if status and status < HTTPStatus.TOO_MANY_REQUESTS:
                 break
-        if status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
+        if status in ENDED:
             await self.replace(courier_id, lambda other: other.subscription == one.subscription)
-        elif not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
+        if not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
             log.warning("the push service %s did not take a message: %s", service_of(one), status or "no response")
 
     async def _post(self, url: str, body: bytes, headers: dict[str, str]) -> int:

@@ -143,7 +143,7 @@ async def test_a_phone_gets_no_offer_until_it_can_be_reached(bo: Bo, by: str) ->
     assert await bo.gets_offer()
 
 
-@pytest.mark.parametrize("end", ["wish", "sign-out", "expiry", "erasure", 404, 410])
+@pytest.mark.parametrize("end", ["wish", "sign-out", "expiry", "erasure", 403, 404, 410])
 async def test_a_subscription_is_deleted_when_it_ends(bo: Bo, end: str | int, monkeypatch) -> None:
     market = bo.market
     await bo.subscribe()
