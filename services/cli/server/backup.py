@@ -36,6 +36,10 @@ DeleteReplaced = Annotated[
     typer.Option("--delete-replaced", help="Delete the files that a later one replaces. They can hold erased data."),
 ]
 Until = Annotated[int | None, typer.Option(help="Number of the last event to restore.", min=2, show_default="all")]
+NOT_RESTORED = """\
+The backup holds no photos, signatures, webhooks or push subscriptions. If you have saved their tables, load them now.
+Otherwise, you and your shops must set webhooks again, and couriers get no alerts until they open their page.
+Keys and devices that were revoked after the backup work again: revoke them once more."""
 
 
 @options.with_stored_log()
@@ -46,7 +50,8 @@ def backup(
 
     If a person was erased since then, or the rounding of old positions has changed newer events, the new file holds all
     events and replaces the earlier files. They stay until you delete them. The server may be running. The backup holds
-    the log only: keep copies of keys, settings, zone files and maps yourself.
+    the log only: keep copies of keys, settings, zone files and maps yourself, and of the tables of photos, signatures,
+    webhooks and push subscriptions.
     """
     last, part, replaces = asyncio.run(_backup(folder, settings))
     replaced = backups.replaced_in(folder, settings.only_market)
@@ -89,6 +94,7 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
         events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
         typer.echo(f"Restored market {name!r} as of {moment_text(micros(time), zone)}: {events}, {jobs}.")
         if not verifier.violation_count:
+            typer.echo(NOT_RESTORED)
             if on_roads and not settings.roads_path:
                 typer.echo("The backup holds no roads. Below, replace ROADS by the path or URL that the market used.")
             typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings, on_roads=on_roads)}")

@@ -127,6 +127,7 @@ async def test_a_restore_prints_the_command_that_serves_the_market_and_another_m
     day = valid_day().log
     write_log(backup / f"my-city-{1:012d}-{len(day):012d}.log.gz", day)
     restored = await run("restore", str(backup), "--data-dir", str(copy))
+    assert "no photos, signatures, webhooks or push subscriptions" in restored.stdout
     command = shlex.split(restored.stdout.splitlines()[-1])
     assert command == ["gig", "serve", "--data-dir", str(copy), "--market", "my-city"]
     for market_id, warned in (("my-city", False), ("main", True)):
