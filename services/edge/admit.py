@@ -158,7 +158,8 @@ class AdmissionControl:
 
 def check_role(method: Method, caller: Caller) -> None:
     """Raise NotAllowed if none of the caller's roles may call the method, or if a key tries to manage access."""
-    if caller.is_key and method.path.startswith("AccessService/"):
+    # Another key, a webhook and its secret would all outlast the revocation of a stolen key.
+    if caller.is_key and method.path.startswith(("AccessService/", "WebhookService/")):
         raise NotAllowed("NOT_WITH_KEY", f"a key cannot call {method.path}: sign in", method=method.path)
     if method.access.roles.isdisjoint(caller.roles):
         raise _not_your_role(method)

@@ -121,7 +121,7 @@ TABLES = (
     RecordTable(rating_pb.Rating, "erase_ratings", "erase_rating_rows", "sequence", ("rater_id", "rated_id")),
 )
 # Other tables in which only columns name the person.
-RENAMED = ("decision", "pay", "account", "shift", "phase", "reviewer", "access", "history", "client")
+RENAMED = ("decision", "pay", "account", "shift", "phase", "reviewer", "access", "webhook", "history", "client")
 
 
 async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) -> None:

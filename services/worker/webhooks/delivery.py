@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import time
 from abc import ABC, abstractmethod
+from contextlib import suppress
 from dataclasses import dataclass, field
 from urllib.parse import urlencode
 
@@ -38,6 +40,18 @@ class WebhookOptions:
     retries: Retries = field(default_factory=Retries)
 
 
+@dataclass(slots=True)
+class Attempts:
+    """The attempts to deliver one event or job. ``due_s``: the monotonic time of the next one.
+
+    ``may_pause``: the endpoint has accepted nothing else since the first one, so it may be gone.
+    """
+
+    failed: int = 0
+    due_s: float = 0.0
+    may_pause: bool = True
+
+
 class Delivery(ABC):
     """``row``: the webhook in its table. ``failure``, ``paused``: as in gig.v1.Webhook."""
 
@@ -45,7 +59,6 @@ class Delivery(ABC):
         self._served, self._row, self._options = served, row, options
         self._pool, self._id, self._cursor = served.database.pool, row["webhook_id"], row["cursor"]
         self.failure, self.paused = row["failure"], row["paused"]
-        self._failed_attempts = 0
         self._changed = asyncio.Event()
 
     async def run(self) -> None:
@@ -60,30 +73,35 @@ class Delivery(ABC):
     async def _deliver_next(self, sender: Sender) -> bool:
         """Try to deliver the next messages. Return False if none are waiting."""
 
-    async def _attempt(self, sender: Sender, message_id: str, body: bytes) -> bool:
-        """Send a message once, and return whether it is done. If not, pause the webhook or wait for the retry."""
+    async def _attempt(self, sender: Sender, message_id: str, body: bytes, attempts: Attempts) -> bool:
+        """Send a message once, and return whether it is done. If not, pause the webhook or plan the retry."""
         if message_id == self._row["skip_message_id"]:
             return True
         await self._served.read(lambda _market: None)  # raises if another process serves the market
         response = await sender.send(self._row["url"], self._row["secret"], message_id, body)
-        self._failed_attempts = 0 if response.accepted else self._failed_attempts + 1
-        paused = response.status == GONE or self._failed_attempts >= self._options.retries.attempts
+        retries = self._options.retries
+        attempts.failed = 0 if response.accepted else attempts.failed + 1
+        paused = response.status == GONE or (attempts.may_pause and attempts.failed >= retries.attempts)
         if response.failure or self.failure:
             failed_id = "" if response.accepted else message_id
             await self._pool.execute(query("note_webhook_result"), self._id, response.failure, failed_id, paused)
-        self.failure, self.paused = response.failure, paused
-        if self._failed_attempts == 1:
+        if attempts.failed == 1 and not self.failure:
             log.warning("A webhook of market %s fails (%s): see `gig webhooks list`", self._served.market_id, response)
+        self.failure, self.paused = response.failure, paused
         if self.failure and not paused:
-            await asyncio.sleep(self._options.retries.wait_s(self._failed_attempts, response.retry_after_s))
+            attempts.due_s = time.monotonic() + retries.wait_s(attempts.failed, response.retry_after_s)
+            await asyncio.sleep(min(response.retry_after_s, retries.longest_s))  # it applies to all messages
         return response.accepted
 
 
 class EventDelivery(Delivery):
     """Sends the events after the cursor in order, as the change feed shows them."""
 
-    # Market seconds: the age of the event in progress at its last attempt.
-    lag_s = 0.0
+    def __init__(self, served: ServedMarket, row: asyncpg.Record, options: WebhookOptions) -> None:
+        super().__init__(served, row, options)
+        self._attempts = Attempts()
+        # Market seconds: the age of the event in progress at its last attempt.
+        self.lag_s = 0.0
 
     def note(self, kind: str) -> None:
         """Learn that an event is durable."""
@@ -94,6 +112,7 @@ class EventDelivery(Delivery):
         return not self._row["kinds"] or kind in self._row["kinds"]
 
     async def _deliver_next(self, sender: Sender) -> bool:
+        await asyncio.sleep(self._attempts.due_s - time.monotonic())
         served, market = self._served, self._served.market
         if (waiting := served.durable_sequence - self._cursor) <= 0:
             self.lag_s = 0.0
@@ -105,7 +124,8 @@ class EventDelivery(Delivery):
                 self.lag_s = (served.clock.now() - micros(event.time)) / SECOND
                 # After a restore, another event can have the same sequence.
                 message_id = market.derived_id("webhook", str(event.sequence), str(micros(event.time)))
-                if not await self._attempt(sender, message_id, as_json(served.market_id, redaction.redact(event))):
+                body = as_json(served.market_id, redaction.redact(event))
+                if not await self._attempt(sender, message_id, body, self._attempts):
                     break
             if is_wanted or event is events[-1]:
                 await self._pool.execute(query("advance_webhook"), self._id, event.sequence)
@@ -117,12 +137,14 @@ class JobDelivery(Delivery):
     """Sends a client's jobs as they are now, whenever the client's view of one has changed.
 
     Ids are random, and the job with the lowest number goes first: the sequences of events would reveal offers.
+    Each job has its own retries, so one that the endpoint refuses holds up no other.
     """
 
     def __init__(self, served: ServedMarket, row: asyncpg.Record, options: WebhookOptions) -> None:
         super().__init__(served, row, options)
         # The ids of the jobs that may have changed, by their numbers.
         self._waiting: dict[int, str] = {}
+        self._retries: dict[int, Attempts] = {}
 
     def note(self, job: job_pb.Job) -> None:
         """Learn that an event about one of the client's jobs is durable."""
@@ -138,7 +160,14 @@ class JobDelivery(Delivery):
     async def _deliver_next(self, sender: Sender) -> bool:
         if not self._waiting:
             return False
-        job = await self._served.job(self._waiting.pop(min(self._waiting)))
+        fresh = self._waiting.keys() - self._retries.keys()
+        number = min(fresh) if fresh else min(self._waiting, key=lambda one: self._retries[one].due_s)
+        if not fresh and (wait_s := self._retries[number].due_s - time.monotonic()) > 0:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._changed.wait(), wait_s)
+            return True
+        attempts = self._retries.pop(number, Attempts())
+        job = await self._served.job(self._waiting.pop(number))
         if job.client_id != self._row["client_id"]:  # the client is being erased
             return True
         market, sequence = self._served.market, job.sequence
@@ -147,9 +176,12 @@ class JobDelivery(Delivery):
         message_id, delivered = await only_row(self._pool, "begin_webhook_job", self._id, job.job_id, sequence, digest)
         if delivered:
             return True
-        if await self._attempt(sender, message_id, self._body(job)):
+        if await self._attempt(sender, message_id, self._body(job), attempts):
             await self._pool.execute(query("end_webhook_job"), self._id, job.job_id, message_id)
+            for other in self._retries.values():
+                other.may_pause = False
         else:
+            self._retries[number] = attempts
             self.note(job)
         return True
 

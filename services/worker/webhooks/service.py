@@ -15,7 +15,8 @@ from dispatcher.core.errors import InvalidField, MarketUnavailable, NotFound, St
 from dispatcher.core.events import EVENT_KINDS
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.log import lookups
-from dispatcher.log.sql import DATABASE_ERRORS, query
+from dispatcher.log.sql import DATABASE_ERRORS, only_row, query
+from dispatcher.market import queries
 from gig.v1 import webhook_service_pb2 as pb
 from services.calls.call import Call
 from services.runtime.metrics import MarketMetrics
@@ -23,6 +24,7 @@ from services.runtime.tasks import end_tasks, start_task
 from services.worker.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.served_market import ServedMarket
+from services.worker.host.sign_outs import wall_us
 from services.worker.webhooks.delivery import Delivery, EventDelivery, JobDelivery, WebhookOptions
 from services.worker.webhooks.sending import Sender, trial_event
 
@@ -30,6 +32,7 @@ from services.worker.webhooks.sending import Sender, trial_event
 RETRY_S = 1.0
 # Wall seconds for the response to a test. Commands give up on their call after 10 s.
 TEST_LIMIT_S = 8.0
+SIGNED_OUT = "signed out: check the URL, set the webhook again, and use its new secret"
 
 
 class WebhookService:
@@ -50,15 +53,16 @@ class WebhookService:
     async def set_webhook(self, call: Call[pb.SetWebhookRequest]) -> pb.SetWebhookResponse:
         request = call.request
         _check(request)
-        secret = "whsec_" + base64.b64encode(secrets.token_bytes(SECRET_BYTES)).decode()
         row = await self._change(
             "set_webhook",
             request.client_id,
             request.name,
             request.url,
             [*request.kinds],
-            secret,
+            _new_secret(),
             request.skip_message_id,
+            call.caller.person_id,
+            wall_us(),
         )
         return pb.SetWebhookResponse(secret=row["secret"])
 
@@ -108,7 +112,7 @@ class WebhookService:
                 self._note(applied)
 
     def _note(self, applied: AppliedEvent) -> None:
-        if applied.kind == "erasure_completed":
+        if applied.kind == "erasure_completed" or applied.event.signed_out.everywhere:
             self._update_soon()
         for delivery in self._by_name.values():
             delivery.note(applied.kind)
@@ -142,7 +146,7 @@ class WebhookService:
                     return
                 await (await self._served.current_tables()).execute(query("rewind_webhooks"), market_id, resumed_after)
             found = await self._pool.fetch(query("webhooks"), market_id, "")
-            rows = {(row["client_id"], row["name"]): row for row in found}
+            rows = {(row["client_id"], row["name"]): await self._pause_if_signed_out(row) for row in found}
             for key in self._deliveries.keys() - rows.keys():
                 await self._end(*key)
             for key in rows.keys() - self._deliveries.keys():
@@ -150,6 +154,17 @@ class WebhookService:
         named, of_clients = self._by_name.values(), self._by_client.values()
         self._metrics.failing_webhooks.set_function(lambda: sum(bool(one.failure) for one in (*named, *of_clients)))
         self._metrics.webhook_lag.set_function(lambda: max((one.lag_s for one in named), default=0.0))
+
+    async def _pause_if_signed_out(self, row: asyncpg.Record) -> asyncpg.Record:
+        """Pause a webhook if the person who set it was signed out everywhere since then. Return its present row.
+
+        A thief of that person's token may have chosen the URL, and knows the secret.
+        """
+        market = self._served.market
+        if not row["set_by"] or not queries.is_signed_out(market, row["set_by"], "", row["set_us"], is_stated=True):
+            return row
+        await self._end(row["client_id"], row["name"])
+        return await only_row(self._pool, "distrust_webhook", row["webhook_id"], _new_secret(), SIGNED_OUT)
 
     def _add(self, row: asyncpg.Record) -> Delivery:
         if row["client_id"]:
@@ -171,6 +186,10 @@ class WebhookService:
                 if not isinstance(error, (MarketUnavailable, StaleWriter, *DATABASE_ERRORS)):
                     self._failures.report(Loop.WEBHOOKS, error, "delivering to a webhook")
             await asyncio.sleep(RETRY_S)
+
+
+def _new_secret() -> str:
+    return "whsec_" + base64.b64encode(secrets.token_bytes(SECRET_BYTES)).decode()
 
 
 def _check(request: pb.SetWebhookRequest) -> None:

@@ -128,6 +128,7 @@ async def test_a_key_outlasts_years_and_a_restart_but_is_not_shown_again(pool, p
 async def test_a_key_gives_no_further_access(site: Site) -> None:
     key, tracker = (await site.call("bakery", CREATE))["key"], await site.tracker()
     assert {await site.call(key, path) for path in (CREATE, LIST, SIGN_OUT)} == {"NOT_WITH_KEY"}
+    assert await site.call(key, "WebhookService/SetWebhook", clientId="(me)", url="http://a") == "NOT_WITH_KEY"
     assert await site.call(key, ERASE) == "SIGN_IN_AGAIN"
     assert await site.call("bakery", CREATE, forTracker=True) == await site.call("bo", CREATE) == "NOT_YOUR_ROLE"
     assert (await site.send(key), await site.send(tracker)) == (401, 200)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
 import grpc
@@ -29,7 +29,9 @@ from gig.v1.transparency_service_pb2 import EraseMyDataRequest
 from gig.v1.webhook_service_pb2_grpc import WebhookServiceStub
 from services.cli.main import app
 from services.client import AsyncOperatorClient, InvalidRequest
+from services.worker.host import devices
 from services.worker.webhooks.delivery import WebhookOptions
+from services.worker.webhooks.sending import Retries
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, spec
 from tests.support.receiving import HANG, Receiver, accept, receiving
@@ -161,6 +163,56 @@ async def test_a_paused_webhook_loses_only_what_its_owner_skips(serving, owner, 
     assert jobs_in(receiver) == jobs[skips:]
 
 
+async def test_a_refused_job_holds_up_no_other_and_its_final_state_arrives_later(serving) -> None:
+    async with receiving(lambda _event: 200 if receiver.attempts else 404) as receiver:
+        async with serving() as served:
+            served.host.webhooks.options = WebhookOptions(allow_private=True, retries=Retries(first_s=3600))
+            await served.set(receiver, **SHOP)
+            refused = await served.place()
+            await receiver.until_attempts(1)
+            await served.call(CancelJobRequest(job_id=refused, **SHOP))
+            other = await served.place()
+            await receiver.until(1)
+        async with serving(served.host.market_id):
+            await receiver.until(2)
+    assert jobs_in(receiver)[:2] == [other, refused]
+    assert receiver.accepted[1]["data"]["job"]["state"] == "JOB_STATE_CANCELLED"
+
+
+async def test_a_refused_job_does_not_pause_an_endpoint_that_accepts_others(serving) -> None:
+    statuses = iter([HANG, 500, 200, 500, 500, 500])
+    async with receiving(lambda _event: next(statuses, 200)) as receiver, serving() as served:
+        await served.set(receiver, **SHOP)
+        jobs = [await served.place() for _ in range(2)]
+        await receiver.until_attempts(1)
+        await served.set(receiver, **SHOP)
+        await receiver.until(2)
+    assert jobs_in(receiver) == jobs[::-1]
+
+
+@both
+@pytest.mark.parametrize("crashes", [False, True])
+async def test_the_sign_out_of_its_author_pauses_a_webhook_and_replaces_its_secret(serving, owner, crashes) -> None:
+    async with receiving() as thief, receiving() as receiver, AsyncExitStack() as running:
+        served = await running.enter_async_context(serving())
+        await served.set(thief, **owner)
+        if crashes:
+            await served.host.webhooks.stop()
+        await devices.sign_out(served.host.served, owner.get("client_id", "olu"), "", "ada")
+        if crashes:
+            await running.aclose()
+            served = await running.enter_async_context(serving(served.host.market_id))
+        async with AsyncOperatorClient(served.target, "ada", WALLET.token("operator", "ada")) as ada:
+            await ada.call(pb.ListWebhooksRequest())
+            await asyncio.gather(*served.host.webhooks._updates)
+            job = (await ada.call(PlaceJobRequest(spec=spec(), **SHOP))).job
+            assert (await ada.call(pb.ListWebhooksRequest())).webhooks[0].paused
+            receiver.secret = (await ada.call(pb.SetWebhookRequest(url=receiver.url, **owner))).secret
+        await receiver.until(1)
+    assert (thief.attempts, jobs_in(receiver)) == ([], [job.job_id])
+    assert receiver.secret != thief.secret
+
+
 async def test_a_slow_endpoint_delays_no_other(serving) -> None:
     async with receiving(lambda _event: HANG) as slow, receiving() as quick, serving() as served:
         await served.set(slow, **SHOP)
@@ -190,6 +242,15 @@ async def test_an_erasure_deletes_the_webhook(serving) -> None:
         await served.set(receiver, **SHOP)
         await served.call(EraseMyDataRequest(person_id="shop"), "shop")
         assert not (await served.call(pb.ListWebhooksRequest())).webhooks
+
+
+async def test_a_webhook_forgets_its_erased_author(serving, pool) -> None:
+    async with receiving() as receiver, serving() as served:
+        await served.set(receiver, **BOOKS)
+        await served.set(receiver, client_id="olu")
+        await served.call(EraseMyDataRequest(person_id="olu"), "olu")
+    (row,) = await pool.fetch("SELECT set_by FROM webhook WHERE market_id = $1", served.host.market_id)
+    assert row["set_by"] != "olu"
 
 
 async def test_a_wrong_request_names_its_field(serving) -> None:

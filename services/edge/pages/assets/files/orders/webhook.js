@@ -3,10 +3,13 @@ import { ask } from "/assets/shared/calls.js";
 import { attempting, button, copyField, el, errorLine, field, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
-const reasonOf = (failure) =>
-  failure.startsWith("HTTP ")
+function reasonOf(failure) {
+  if (failure.startsWith("signed out"))
+    return gettext("The person who saved this webhook was signed out. Check its URL. It gets a new signing secret.");
+  return failure.startsWith("HTTP ")
     ? gettext("Your program responded with {status}.", { status: failure })
     : gettext("Your program did not respond. It needs a public address, and for HTTPS a valid certificate.");
+}
 
 /** Return the form, and a function that fills it from the server. */
 export function webhookForm(clientId) {
@@ -27,7 +30,7 @@ export function webhookForm(clientId) {
     state.textContent = failure ? `${reasonOf(failure)} ${next}` : gettext("The webhook is on.");
     state.className = failure ? "notice warn" : "quiet";
     for (const one of [state, test, remove]) one.hidden = !webhook;
-    skip.hidden = !failure;
+    skip.hidden = !webhook?.failedMessageId;
   }
 
   async function save(fields) {
