@@ -204,7 +204,7 @@ def _check(request: pb.SetWebhookRequest) -> None:
     try:
         url = URL(request.url)
         is_valid = url.scheme in ("http", "https") and url.host and request.url.isprintable()
-    except ValueError:
+    except (ValueError, IndexError):  # yarl raises IndexError for brackets without a host
         is_valid = False
     if not is_valid:
         raise InvalidField("url", "must begin with https:// or http:// and name a host")

@@ -254,7 +254,7 @@ async def test_a_webhook_forgets_its_erased_author(serving, pool) -> None:
 
 
 async def test_a_wrong_request_names_its_field(serving) -> None:
-    wrong = [("url", SHOP | {"url": url}) for url in ("ftp://a", "http://", "http://a:b", "http://a/\0")]
+    wrong = [("url", SHOP | {"url": url}) for url in ("ftp://a", "http://", "http://a:b", "http://[a]@", "http://a/\0")]
     wrong += [("name", {}), ("name", SHOP | BOOKS), ("kinds", BOOKS | {"kinds": ["job"]})]
     async with serving() as served:
         for field, fields in [*wrong, ("kinds", SHOP | {"kinds": ["offer_made"]})]:
