@@ -151,7 +151,7 @@ def _explain_offer(
         decision.rule = "pass-through of surge"
         decision.sentence = sentences.surge_share(offered.pay, language)
     elif offer.assigned:
-        decision.rule, decision.sentence = "employment", language.gettext(sentences.BY_THE_HOUR)
+        decision.rule, decision.sentence = "wages", language.gettext(sentences.BY_THE_HOUR)
     else:
         decision.rule = "tariff"
         decision.sentence = sentences.price(sentences.PAY, offered.pay, decision.policy_version, language)

@@ -132,3 +132,25 @@ def unpaid_time(reading: Reading) -> Value:
         "all": ratio(sum(reading.time.unpaid_s().values()), sum(phases_s(reading.time).values()))
     }
     return shares | dict(zip(("p10", "p50", "p90"), unpaid_quantiles(reading), strict=False))
+
+
+@population_statistic
+def share_by_hour(population: Population) -> float | None:
+    """Return the share of this week's couriers who are paid by the hour; None for fewer than ten couriers."""
+    worked, is_hourly = population.online_h > 0, np.array([courier.is_hourly for courier in population.couriers])
+    return float(is_hourly[worked].mean()) if population.meets_min_group_size(worked) else None
+
+
+@measure(
+    "paid_by_hour",
+    number=62,
+    family=Family.MONETISATION,
+    name="Couriers paid by the hour",
+    unit="ratio",
+    formula="couriers whose latest shift has an hourly wage / couriers online this week",
+    source="a wage also covers waiting, so this share explains differences in unpaid time",
+    comparable=False,
+)
+def paid_by_hour(reading: Reading) -> Value:
+    """The share of this week's couriers who are paid by the hour. The others are paid by the job."""
+    return share_by_hour(reading)

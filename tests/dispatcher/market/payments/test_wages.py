@@ -13,6 +13,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.explain.notice import changed_sentences, short_notice
 from dispatcher.market import queries
+from dispatcher.measures.catalogue.monetisation.courier_time import paid_by_hour
 from dispatcher.measures.catalogue.monetisation.take_rate import take_rate
 from dispatcher.measures.measures import Measures
 from dispatcher.measures.report import reading_of
@@ -211,3 +212,14 @@ def test_measures_follow_a_corrected_shift_in_its_own_week(days) -> None:
     assert (record.totals().earned, record.totals().online_us) == (3600, HOUR_US)
     assert (record.this_week().earned, record.this_week().online_us) == ((0, 0) if days else (3600, HOUR_US))
     assert take_rate(reading)["all"] == pytest.approx(1 - 3600 / (money.fares.total() - money.taxes.total()))
+
+
+@pytest.mark.parametrize(("couriers", "share"), [(9, None), (10, 0.9)])
+def test_a_measure_has_the_share_of_couriers_who_are_paid_by_the_hour(couriers, share) -> None:
+    bench = employing()
+    bench.do(Command(SetProfileRequest(person_id="courier-0", hourly_wage=0), caller_id="olu"))
+    for number in range(couriers):
+        bench.online(f"courier-{number}")
+    bench.wait(60)
+    bench.place()
+    assert paid_by_hour(reading_of(bench.log)) == share
