@@ -39,6 +39,7 @@ _POSTPONED = complete(
         pb.POSTPONED_BECAUSE_COURIERS_NEAR: N_("a near courier is expected to need only {wait}"),
         pb.POSTPONED_BECAUSE_TOO_EARLY: N_("the courier who has reserved the job needs {wait} to the pickup"),
         pb.POSTPONED_BECAUSE_COURIER_BUSY: N_("the courier who has reserved the job has another job or offer"),
+        pb.POSTPONED_BECAUSE_BREAK: N_("the courier who has reserved the job is on a break"),
     },
     numbers_of(pb.PostponedBecause),
     "sentences about postponed decisions",

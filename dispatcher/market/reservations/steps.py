@@ -204,7 +204,10 @@ class ReservationStep:
         return any(event.offer_made.offer.courier_id == courier_id for event in self.drafts.events)
 
     def _begin(self, courier: courier_pb.Courier, leg: _PickupLeg) -> None:
-        """Draft the offer and its acceptance. The courier agreed when they reserved the job."""
+        """Draft the offer and its acceptance, but not during a break. The courier agreed when they reserved the job."""
+        if courier.HasField("break_start_time"):
+            self._postpone(events_pb.POSTPONED_BECAUSE_BREAK, self.now_us + BUSY_US, leg.duration_us)
+            return
         state, job, drafts = self.state, self.job, self.drafts
         drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
         event = drafts.add()

@@ -68,6 +68,23 @@ def test_a_confirmed_job_becomes_the_courier_s_next_job_in_time():
     assert micros(bench.job().announced_pickup_time) >= micros(bench.job().stops[0].after)
 
 
+@pytest.mark.parametrize("is_back", [True, False])
+def test_a_reserved_job_waits_for_the_end_of_a_break_or_goes_to_others(is_back: bool):
+    employing = scheduling()
+    employing.employment.hourly_wage = 1500
+    bench = Bench(employing)
+    bench.online()
+    reserved(bench)
+    until_pickup(bench, HOUR)
+    confirm(bench)
+    bench.do(Command(courier_pb.SetBreakRequest(courier_id="bo", on_break=True)))
+    until_pickup(bench, 5 * MINUTE)
+    assert (bench.state(), reservation_state(bench)) == ("SCHEDULED", "CONFIRMED")
+    bench.do(Command(courier_pb.SetBreakRequest(courier_id="bo", on_break=not is_back)))
+    ends = "reservation_ended" in kinds(until_pickup(bench, (4 if is_back else -15) * MINUTE))
+    assert (ends, bench.job().courier_id) == ((False, "bo") if is_back else (True, ""))
+
+
 def test_the_timeline_names_the_reservation_as_the_reason_for_the_offer():
     bench = Bench(scheduling())
     bench.online()
