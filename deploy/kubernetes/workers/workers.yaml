@@ -64,6 +64,9 @@ spec:
               value: /etc/gig/postgres/ca.crt
             - name: GIG_MARKETS
               value: /etc/gig/markets/markets.toml
+            # The address of your web pages. Tracking links in webhooks begin with it.
+            - name: GIG_PUBLIC_URL
+              value: https://gig.example.org
             - name: GIG_SOLVER_PROCESSES
               value: "2"
             - name: GIG_PROCESS_NAME
