@@ -202,6 +202,7 @@ class CourierService:
                     admission_faults=violations,
                     reserved_jobs=reserved,
                     reservation_offers=asked,
+                    paid_by_hour=queries.is_paid_by_hour(market, courier_id),
                 )
             courier = self._served.positions.courier_view(courier_id)
             offer = queries.offers(market).get(courier.offer_id)
@@ -215,6 +216,7 @@ class CourierService:
                 reserved_jobs=reserved,
                 reservation_offers=asked,
                 meetings=queries.meetings(market, courier_id),
+                paid_by_hour=queries.is_paid_by_hour(market, courier_id),
             )
 
         if call.caller.role == COURIER:

@@ -93,7 +93,7 @@ const breakCard = () =>
   );
 
 function todayText() {
-  if (state.work.courier?.hourlyWage) return `${hoursText(shift.workedToday())} h`;
+  if (shift.isHourly()) return `${hoursText(shift.workedToday())} h`;
   return state.earnings ? moneyOf(state.earnings) : "–";
 }
 

@@ -151,7 +151,7 @@ async function showNotice({ text, decisionId, device, waitingReportJobId: job })
 }
 
 /** Return whether the present or last shift is paid by the hour. */
-export const isHourly = () => Boolean(state.work.courier?.hourlyWage);
+export const isHourly = () => Boolean(state.work.paidByHour);
 
 function showClosed({ outcome }) {
   if (outcome === "OFFER_OUTCOME_TIMED_OUT")
@@ -183,6 +183,7 @@ function showLosses(work, sent) {
   for (const { jobId, number } of state.work?.jobs ?? []) {
     if (
       hasLeft ||
+      work.meetings?.some((meeting) => meeting.jobId === jobId) ||
       work.jobs?.some((job) => job.jobId === jobId) ||
       sent.some((entry) => entry.jobId === jobId && entry.effect === "ends job")
     )
@@ -213,12 +214,12 @@ let earningsAfter = "";
 async function readEarnings() {
   const date = localDate(now());
   const { jobsCompleted, shiftPayMinorUnits, state: phase } = state.work.courier ?? {};
-  const after = [date, jobsCompleted, shiftPayMinorUnits, phase, state.notices[0]?.time].join();
+  const after = [date, jobsCompleted, shiftPayMinorUnits, phase, isHourly(), state.notices[0]?.time].join();
   if (after === earningsAfter) return;
   state.earnings = (
     await ask("PayService/GetStatement", { workerId: courierId, period: { date, length: "PERIOD_LENGTH_DAY" } })
   ).total;
-  if (state.work.courier?.hourlyWage) {
+  if (isHourly()) {
     const { rows = [] } = await ask("PayService/GetTimesheet", { courierId });
     state.workedS = workedSeconds(rows.filter(({ shift }) => localDate(epoch(shift.startTime)) === date));
   }

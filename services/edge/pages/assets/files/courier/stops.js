@@ -58,13 +58,14 @@ export function described(stop) {
   };
 }
 
-/** Group open stops into visits. A visit is a list of consecutive pickups at one position, or of one other stop. */
+/** Group open stops into visits: consecutive pickups or handovers at one position, or one other stop. */
 export function visitsOf(stops) {
   const visits = [];
   const isSame = (a, b) => a.latitude === b.latitude && a.longitude === b.longitude;
   for (const stop of stops.map(described)) {
     const last = visits.at(-1)?.[0];
-    if (stop.isPickup && last?.isPickup && isSame(stop.place.position, last.place.position)) visits.at(-1).push(stop);
+    const loadsMore = [PICKUP, HANDOVER].includes(stop.purpose) && stop.purpose === last?.purpose;
+    if (loadsMore && isSame(stop.place.position, last.place.position)) visits.at(-1).push(stop);
     else visits.push([stop]);
   }
   return visits;
