@@ -41,9 +41,9 @@ class MarketFolder:
         assert process.returncode == 0, errors.decode()
         return printed.decode()
 
-    async def init(self) -> None:
+    async def init(self, *options: str) -> None:
         """Run `gig init` with the village's extract, and give the settings a free port."""
-        await self.gig("init", *OPTIONS, "--extract", str(write_village(self.path / "village.osm")))
+        await self.gig("init", *OPTIONS, *options, "--extract", str(write_village(self.path / "village.osm")))
         self.edit("gig.toml", "127.0.0.1:50051", self._grpc)
         (self.path / "data").mkdir()
         with_empty_database(self.path / "data")
@@ -60,11 +60,11 @@ class MarketFolder:
 
 
 @asynccontextmanager
-async def new_market() -> AsyncIterator[MarketFolder]:
+async def new_market(*options: str) -> AsyncIterator[MarketFolder]:
     """Yield a folder from `gig init`, whose server the caller starts. Afterwards, stop it and delete the folder."""
     folder = MarketFolder(scratch_directory())
     try:
-        await folder.init()
+        await folder.init(*options)
         yield folder
     finally:
         await folder.server.stop()

@@ -2,20 +2,30 @@
 
 from __future__ import annotations
 
+import asyncio
 import csv
 import io
 import json
 import re
 from collections import Counter
+from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
 
+import aiohttp
+import pytest
+from google.protobuf.json_format import MessageToDict
 from playwright.async_api import Browser, Locator, Page, expect
 
+from services.client import delivery, place
+from tests.support.browser import check_accessible
 from tests.support.market_folder import MarketFolder, new_market
+from tests.support.push_service import PushService, push_service, show
+from tests.support.receiving import HANG, Receiver, accept, receiving
 from tests.support.street_maps import ADDRESSES
 from tests.system.pages.conftest import PATIENCE
-from tests.system.pages.phone import phone_with
+from tests.system.pages.desk import act, confirm
+from tests.system.pages.phone import Phone, phone_with
 
 SHOP, DOORS, CASH = "Cedar Street 5", [*ADDRESSES][1::2], Decimal("12.50")
 
@@ -157,4 +167,168 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             await expect(recipient.locator("#thanks")).to_have_text("Thank you for your rating.")
 
         await settle_month(desk, folder)
+        assert faults == []
+
+
+# --- With employed couriers
+
+# A cent a second, so that the shortest shift has a wage.
+WAGE = 36
+LIVE_POSITION = """async (row) => {
+  const { ask } = await import("/assets/shared/calls.js");
+  return (await ask("CourierService/GetCourier", { courierId: row.dataset.courier })).livePosition.position;
+}"""
+
+
+async def create_key(page: Page, section: str, *labels: str) -> list[str]:
+    """Make a key, and return the texts of these fields of its dialog."""
+    await page.get_by_text(section).click()
+    await page.get_by_role("button", name="Create a").click()
+    texts = [await page.get_by_role("dialog").get_by_label(label).first.input_value() for label in labels]
+    await check_accessible(page, "dialog")
+    await page.keyboard.press("Escape")
+    await expect(page.get_by_role("button", name="Revoke")).to_be_visible()
+    await check_accessible(page, "main")
+    return texts
+
+
+async def succeeds(curl: str) -> bool:
+    return await (await asyncio.create_subprocess_shell(f"{curl} --fail")).wait() == 0
+
+
+async def post(url: str, body: dict, **headers: str) -> None:
+    async with aiohttp.request("POST", url, json=body, headers=headers) as response:
+        assert response.ok, await response.text()
+
+
+async def start_shift_and_pocket_phone(phone: Phone, row: Locator, pushes: PushService) -> list[str]:
+    """Return the addresses for Traccar Client and OsmAnd. ``row``: the courier at the desk."""
+    page = phone.page
+    await expect(page.get_by_role("link", name="Today")).to_contain_text("0:00 h")
+    addresses = await create_key(page, "Positions with a locked phone", "Traccar Client", "OsmAnd")
+    await phone.go_online()
+    url = page.url
+    await page.goto("about:blank")
+    await expect(row).to_contain_text("not reachable")
+    await expect(row).to_contain_text("Position")
+    await expect(row.locator(".good")).to_have_count(0)
+    await page.goto(url)
+    await pushes.turn_on_alerts(page)
+    await check_accessible(page)
+    await press(page, "Test the alert")
+    assert (await pushes.next()).content["kind"] == "test"
+    await page.goto("about:blank")
+    return addresses
+
+
+async def order_and_restart(folder: MarketFolder, shop: Page, key: str, receiver: Receiver) -> None:
+    """Order two parcels by key, while the shop's webhook hangs. It gets them after a restart of the server."""
+    await shop.get_by_label("Webhook URL").fill(receiver.url)
+    await press(shop, "Save the webhook")
+    receiver.secret = await shop.get_by_role("textbox", name="Signing secret").input_value()
+    for number, door in enumerate(DOORS[:2]):
+        spec = delivery(place(*ADDRESSES[SHOP], SHOP), place(*ADDRESSES[door], door))
+        spec.reference, spec.collect_minor_units = f"B-{number}", int(CASH * 100)
+        order = {"requestId": spec.reference, "clientId": "(me)", "spec": MessageToDict(spec)}
+        await post(f"{folder.url}/gig.v1.JobService/PlaceJob", order, authorization=f"Bearer {key}")
+    await receiver.until_attempts(1)
+    await folder.server.stop()
+    receiver.behaviour = accept
+    await folder.server.start()
+    await receiver.until(2)
+    assert {one["data"]["job"]["reference"] for one in receiver.accepted} == {"B-0", "B-1"}
+
+
+async def send_positions(traccar: str, osmand: str, row: Locator) -> None:
+    latitude, longitude = ADDRESSES[SHOP]
+    nearby = {"latitude": latitude + 0.0001, "longitude": longitude}
+    location = {"timestamp": datetime.now(UTC).isoformat(), "coords": nearby | {"speed": -1}}
+    await post(traccar, {"device_id": "4711", "location": location})
+    assert await row.evaluate(LIVE_POSITION) == pytest.approx(nearby, abs=1e-6)
+    address = osmand.format(latitude, longitude, int(datetime.now(UTC).timestamp() * 1000))
+    assert (await row.page.request.get(address)).ok
+
+
+async def check_wages_and_cash(desk: Page) -> None:
+    await desk.get_by_role("link", name="Month").click()
+    rows = await exported(desk, "Summary (CSV)")
+    wages = [row for row in rows if row["account"] == "wages"]
+    assert sorted(row["name"] for row in wages) == ["Anna", "Pau"]
+    for row in wages:
+        assert Decimal(row["gross_wages"]) == round(Decimal(row["hours"]) * WAGE, 2) > 0
+        await expect(desk.locator("#month")).to_contain_text(f"€{row['gross_wages']}")
+    accounts = [row for row in rows if row not in wages]
+    assert cents(accounts, "work")["courier"] == cents(accounts, "open")["courier_cash"] == 0
+    assert cents(accounts, "open")["client_cash"] == 2 * CASH * 100
+
+
+async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket(browser: Browser) -> None:
+    async with (
+        new_market("--hourly-wage", str(WAGE), "--goods", "parcels") as folder,
+        push_service() as pushes,
+        receiving(lambda _message: HANG) as receiver,
+        await browser.new_page(viewport={"width": 1440, "height": 900}) as desk,
+        await browser.new_page() as shop,
+        await browser.new_page() as recipient,
+    ):
+        folder.edit("policy.toml", 'batch_window = "10s"', 'batch_window = "1s"')
+        folder.edit("policy.toml", 'contact_limit = "60s"', 'contact_limit = "5s"')
+        folder.edit("gig.toml", "# public_url", "allow_private_endpoints = true\n# public_url")
+        await folder.server.start()
+        faults = []
+        for page in (desk, shop, recipient):
+            page.set_default_timeout(PATIENCE)
+            page.on("pageerror", lambda fault: faults.append(fault.stack))
+            await page.route("**/maplibre-gl.js", lambda route: route.abort())
+        await desk.goto(folder.links()[-1])
+        await shop.goto(re.findall(r"http\S+", await folder.gig("invite", "client", "bakery"))[0])
+        key, example = await create_key(shop, "Your own program", "Key", "Try it")
+        async with (
+            phone_with(browser, await invite(desk, "Anna"), ADDRESSES[SHOP]) as anna,
+            phone_with(browser, await invite(desk, "Pau"), ADDRESSES[SHOP]) as pau,
+        ):
+            row = desk.locator("#online > li", has_text="Anna")
+            traccar, osmand = await start_shift_and_pocket_phone(anna, row, pushes)
+            await order_and_restart(folder, shop, key, receiver)
+            await send_positions(traccar, osmand, row)
+
+            await desk.locator("[data-group=tours]").get_by_role("link", name=re.compile("2 jobs.*Anna")).click()
+            await confirm(await act(desk, "Give the tour to a courier"))
+            push = await pushes.next()
+            assert await show(anna.page.context, push) == "You have new work"
+            await anna.page.goto(push.content["url"])
+            await anna.tap(anna.button("Confirm"))
+            await anna.do_next_stop()
+            await anna.all_sent()
+            await recipient.goto(receiver.accepted[0]["data"]["tracking_link"])
+            await expect(recipient.locator("#facts")).to_contain_text("Anna")
+
+            # Anna falls ill, with both parcels aboard.
+            await pau.go_online()
+            await row.locator(".person").click()
+            await confirm(await act(desk, "Give the route to another courier"), "Anna is ill")
+            assert (await pushes.next()).content["kind"] == "change"
+            await expect(anna.question).to_contain_text("Give the goods of 2 jobs to Pau.")
+            await expect(anna.alerts).to_contain_text("Your shift has ended")
+            await expect(anna.alerts).not_to_contain_text("no longer on your route")
+            await expect(recipient.locator("#facts")).to_contain_text("Pau")
+            for _ in ("meeting", "first door", "second door"):
+                await pau.do_next_stop()
+            await expect(desk.locator("[data-group=done] [data-job]")).to_have_count(2)
+
+            await desk.locator("#online > li", has_text="Pau").locator(".person").click()
+            form = await act(desk, "Cash handed in")
+            await expect(form.get_by_label("Amount")).to_have_value(str(2 * CASH))
+            await confirm(form)
+            await pau.tap(pau.button("Go offline"))
+            await pau.all_sent()
+            await anna.page.get_by_text("Positions with a locked phone").click()
+            await expect(anna.page.get_by_text("Last used")).to_be_visible()
+
+        await check_wages_and_cash(desk)
+        assert await succeeds(example)
+        await press(shop, "Revoke")
+        await press(shop.get_by_role("dialog"), "Revoke")
+        await expect(shop.get_by_role("button", name="Revoke")).to_have_count(0)
+        assert not await succeeds(example)
         assert faults == []
