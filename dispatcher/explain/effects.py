@@ -65,6 +65,8 @@ def _offer_made(body: events_pb.OfferMade | events_pb.ReservationOffered, words:
     jobs = words.jobs(offered.job_id for offered in offer.jobs)
     if offer.assigned:
         return words.gettext("{courier} is assigned {jobs}.", courier=offer.courier_id, jobs=jobs)
+    if not offer.pay.minor_units:
+        return words.gettext("{courier} gets an offer of {jobs}.", courier=offer.courier_id, jobs=jobs)
     return words.gettext(
         "{courier} gets an offer of {jobs} for {pay}.", courier=offer.courier_id, jobs=jobs, pay=offer.pay
     )

@@ -94,7 +94,7 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await expect(page.get_by_role("combobox", name="Drop-off")).to_have_value(re.compile("Aldosa"))
     await page.get_by_label("Phone", exact=True).fill("+376 (0) 123-456")
     await page.get_by_label("Goods").select_option(label="Express: ready and urgent")
-    await page.get_by_text("Reference, cash and proof").click()
+    await page.get_by_text("Reference, load, cash and proof").click()
     await page.get_by_label("Cash to collect").fill("999999")
     await page.keyboard.press("Tab")
     await expect(page.get_by_label("Cash to collect")).to_have_accessible_description(re.compile("at most"))

@@ -128,3 +128,17 @@ async def test_a_shop_cannot_list_the_series_of_all_clients(calm: ServerProcess)
     async with AsyncOperatorClient(calm.target, "ann", calm.wallet.token("client", "ann")) as shop:
         with pytest.raises(NotAllowed):
             await shop.call(ListSeriesRequest())
+
+
+async def test_an_order_repeats_at_a_time_that_has_passed_today(window: Page, calm: ServerProcess) -> None:
+    async with AsyncRiderClient(calm.target, "bakery", calm.wallet.token("client", "bakery")) as shop:
+        await shop.cancel(await shop.place(ORDER))
+    await sign_in(window, calm, "client", "bakery")
+    await window.locator("#ended button").click()
+    await press(window, "Order again")
+    await window.get_by_text("Repeat", exact=True).click()
+    await window.get_by_role("checkbox", name="Mon").check()
+    await press(window, "Save the recurring order")
+    await window.get_by_label("Pickup from").fill("00:00")
+    await press(window, "Save the recurring order")
+    await expect(window.locator("#toast")).to_have_text("The recurring order is saved.")

@@ -78,6 +78,7 @@ const setBreak = (onBreak) =>
   attempting(problem, async () => {
     await shift.sync(); // reports and positions from before the break
     await act("SetBreak", { onBreak });
+    scrollTo(0, 0);
   });
 
 const breakCard = () =>
@@ -320,7 +321,7 @@ function draw() {
     "question",
     question && [question.id, hasAnswers, () => question.create(hasAnswers)],
     ...meetingNotices(state.work),
-    ...toConfirm.map(reserved),
+    ...toConfirm.map((job) => [job.jobId, [job, Boolean(next)], () => reservationCard(job, Boolean(next))]),
     ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]),
   );
   show("reserved", ...reservedJobs.filter((job) => !needsConfirmation(job)).map(reserved));
@@ -449,7 +450,7 @@ async function start() {
   localStorage.setItem(`courier ${marketInAddress()}`, courierId);
   await (opening || open(courierId));
   if (shift.isWatching) return startWatching();
-  $("leave").before(trackerSection(courierId));
+  $("thumb").before(trackerSection(courierId));
   document.head.append(el("link", { rel: "manifest", href: inMarket("/courier.webmanifest") }));
   navigator.serviceWorker?.register("/courier.js", { scope: "/courier" });
   shift.connect();

@@ -263,7 +263,8 @@ export function reservationOfferCard(offer) {
 
 export const needsConfirmation = (job) => job.reservation.state === "RESERVATION_STATE_CONFIRMING";
 
-export function reservationCard(job) {
+/** ``isBrief``: leave space for the next stop, whose buttons are at the bottom of the screen. */
+export function reservationCard(job, isBrief = false) {
   const { jobId, number, stops, pay, reservation } = job;
   const problem = errorLine();
   const title = gettext("Job #{number} at {time}", { number, time: shortTime(stops[0].after ?? job.placeTime) });
@@ -291,8 +292,8 @@ export function reservationCard(job) {
     "section",
     { class: `card stack ${isAsked ? "question" : ""}`, "aria-label": title },
     heading,
-    el("ol", { class: "steps" }, pickup, dropoff),
-    isAsked && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")),
+    isBrief ? el("p", { class: "quiet" }, stopName(stops[0]).line) : el("ol", { class: "steps" }, pickup, dropoff),
+    isAsked && !isBrief && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")),
     problem,
     buttons,
   );

@@ -36,7 +36,10 @@ export function openAction(action, about) {
         preview,
       })
     ).results ?? [];
-  const refusal = (one, many) => (many ? `${titleOf(one.id, about)}: ${one.error}` : capital(one.error));
+  const refusal = (one, many) => {
+    const sentence = more.refusals?.[one.errorReason] ?? one.error;
+    return many ? `${titleOf(one.id, about)}: ${sentence}` : capital(sentence);
+  };
 
   function allow(isPossible) {
     for (const control of confirmations) control.disabled = !isPossible;

@@ -222,6 +222,9 @@ export function handover(about) {
   return {
     controls: [...controls, where.control],
     values: (accepted) => ({ ...values(accepted), handoverPlace: where.place() }),
+    refusals: {
+      PLACE_REQUIRED: gettext("Enter a meeting place. The courier may be at home, and clients see the place."),
+    },
   };
 }
 

@@ -63,15 +63,19 @@ async function loadStatement() {
   const currency = currencyOf(total);
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
+  const lines = statement.lines ?? [];
+  const rates = [
+    [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)],
+    [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
+  ];
   figures($("pay-figures"), [
     [gettext("total"), moneyOf(total)],
     [gettext("of which tips"), moneyOf(tips)],
     [gettext("jobs"), String(jobs ?? 0)],
     ...(held?.minorUnits ? [[gettext("held for a review"), moneyOf(held)]] : []),
-    [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)],
-    [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
+    // Wages follow the timesheet, whose hours can differ from the time online.
+    ...(lines.some(({ kind }) => kind === "PRICE_LINE_KIND_WAGES") ? [] : rates),
   ]);
-  const lines = statement.lines ?? [];
   const byLine = Map.groupBy(lines, lineOf);
   $("pay-sums").replaceChildren(
     table(

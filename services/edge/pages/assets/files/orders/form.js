@@ -218,7 +218,7 @@ class OrderForm {
       fields([gettext("Deliver from"), inputs.dropoffAfter], [gettext("Deliver by"), inputs.dropoffBefore]),
     );
     const extras = folded(
-      gettext("Reference, cash and proof"),
+      gettext("Reference, load, cash and proof"),
       fields(
         [gettext("Reference"), inputs.reference],
         [gettext("Parcels"), inputs.amount],
@@ -484,9 +484,17 @@ class OrderForm {
     );
   }
 
+  /** Return the chosen day. A series whose time has passed today counts from tomorrow. */
+  #firstDay() {
+    const { day, pickupAfter, dropoffAfter } = this.inputs;
+    const clock = pickupAfter.value || dropoffAfter.value;
+    const hasPassed = this.repeat.isOn && day.value && clock && typedTime(`${day.value}T${clock}`) <= market.time;
+    return hasPassed ? timestamp(epoch(day.value) + 86_400).slice(0, 10) : day.value;
+  }
+
   /** Return a time of day on the chosen day. ``ordered``: the time that it replaces, which can be on a later day. */
   #time(ordered, clock = clockOf(ordered)) {
-    const day = this.inputs.day.value;
+    const day = this.#firstDay();
     if (!clock) return undefined;
     if (clock === clockOf(ordered) && day === this.#day) return ordered;
     const laterS = ordered ? Math.max(epoch(localDate(epoch(ordered))) - epoch(this.#day), 0) : 0;

@@ -62,8 +62,9 @@ async function load() {
 const contactOf = (job) => dropoffOf(job).details ?? job.stops[0].details ?? {};
 
 function priceOf(job) {
-  if (job.money) return money(job.money.fareMinorUnits, market.currency);
-  return ENDED.includes(job.state) ? "" : moneyOf(job.fare.total);
+  // A handover gives a job its money before the fare is charged.
+  if (!ENDED.includes(job.state)) return moneyOf(job.fare.total);
+  return job.money ? money(job.money.fareMinorUnits, market.currency) : "";
 }
 
 function timeOf(job) {
