@@ -30,7 +30,11 @@ BENCHMARKS = ("cargo", "mdrp")
 # The fields that identify a row of a list. Other lists can have equal rows.
 ROW_KEYS = {
     "fares": ("kind",),
+    "fares.zone_prices": ("from_zone", "to_zone"),
+    "fares.distance_bands": ("from_metres",),
     "pays": ("kind",),
+    "pays.zone_prices": ("from_zone", "to_zone"),
+    "pays.distance_bands": ("from_metres",),
     "capacities": ("vehicle_type",),
     "travel.vehicle_speeds": ("vehicle_type",),
     "work.costs": ("vehicle_type",),
@@ -181,7 +185,7 @@ def _inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
     """Yield fields that are valid on their own, but not together."""
     for check in (
         _time_zone_violations,
-        _repeated_rows,
+        repeated_rows,
         _speed_violations,
         _surge_violations,
         _nudge_violations,
@@ -201,14 +205,23 @@ def _time_zone_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "time_zone", error.description
 
 
-def _repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
-    for path, key in ROW_KEYS.items():
-        seen = set()
-        for index, row in enumerate(attrgetter(path)(policy)):
-            identity = tuple(getattr(row, name) for name in key)
-            if identity in seen:
-                yield f"{path}[{index}]", f"must not have the same {', '.join(key)} as another row"
-            seen.add(identity)
+def repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
+    """Yield each row that has the key of an earlier row of its list."""
+    for name, key in ROW_KEYS.items():
+        for path, rows in _lists(policy, name):
+            seen = set()
+            for index, identity in enumerate(map(attrgetter(*key), rows)):
+                if identity in seen:
+                    yield f"{path}[{index}]", f"must not have the same {', '.join(key)} as another row"
+                seen.add(identity)
+
+
+def _lists(policy: policy_pb.Policy, name: str) -> list[tuple[str, Any]]:
+    """Return the path and the rows of each list with this name. A list within a row occurs once for each row."""
+    outer, _, inner = name.rpartition(".")
+    if outer not in ROW_KEYS:
+        return [(name, attrgetter(name)(policy))]
+    return [(f"{outer}[{index}].{inner}", getattr(row, inner)) for index, row in enumerate(attrgetter(outer)(policy))]
 
 
 def _speed_violations(policy: policy_pb.Policy) -> Iterator[Violation]:

@@ -8,9 +8,11 @@ from dispatcher.market.shared.interventions import record
 from dispatcher.market.shared.tariff_checks import check_tariff_zones
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.policy.loading import repeated_rows
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import SetClientTariffRequest
+from gig.v1.policy_pb2 import Policy
 
 
 @decides(SetClientTariffRequest)
@@ -21,6 +23,8 @@ def set_client_tariff(state: MarketState, request: SetClientTariffRequest, conte
         if kind not in state.job_rules.rates or kind in kinds[:number]:
             problem = "occurs twice" if kind in kinds[:number] else "is not a kind of job that the policy prices"
             raise InvalidField(f"fares[{number}].kind", f"{choice_text(types_pb.JobKind, kind)} {problem}")
+    for path, problem in repeated_rows(Policy(fares=request.fares)):
+        raise InvalidField(path, problem)
     check_tariff_zones(request.fares, state.zones, "fares")
     present = state.client_tariff(client_id)
     if present.fares != request.fares:

@@ -131,6 +131,13 @@ def test_an_earlier_deadline_makes_a_job_urgent_but_the_passing_of_time_does_not
     assert edited(bench, order(minutes=64)).fare.total.minor_units == 900
 
 
+def test_a_clients_tariff_cannot_give_two_prices_for_one_distance() -> None:
+    request = SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE])
+    request.fares[0].distance_bands.add(from_metres=2000, amount=1)
+    with pytest.raises(InvalidField, match=r"fares\[0\].distance_bands\[2\].*same from_metres"):
+        Bench(zones=ZONES).do(Command(request))
+
+
 def test_a_tariff_names_only_zones_that_exist_and_they_stay() -> None:
     own = Command(SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE]))
     unknown = r"fares\[\d\].zone_prices\[0\].to_zone.*hills"

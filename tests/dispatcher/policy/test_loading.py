@@ -77,8 +77,12 @@ def test_each_list_of_rows_has_a_key_or_allows_equal_rows() -> None:
 
 @pytest.mark.parametrize("name", policy.ROW_KEYS)
 def test_two_rows_of_a_list_never_have_the_same_key(name: str) -> None:
-    chosen = max(map(policy.load, policy.preset_names()), key=lambda preset: len(attrgetter(name)(preset)))
-    rows = attrgetter(name)(chosen)
+    outer, _, inner = name.rpartition(".")
+    top = outer if outer in policy.ROW_KEYS else name
+    chosen = max(map(policy.load, policy.preset_names()), key=lambda preset: len(attrgetter(top)(preset)))
+    rows = attrgetter(top)(chosen)
+    if top != name:
+        name, rows = rf"{outer}\[0\].{inner}", getattr(rows[0], inner)
     if not rows:
         rows.add()
     rows.add().CopyFrom(rows[0])
