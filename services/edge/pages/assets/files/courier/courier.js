@@ -116,7 +116,7 @@ function startCard() {
     "section",
     { class: "card stack" },
     el("h2", { class: "address" }, gettext("You are offline")),
-    el("p", {}, gettext("Go online to get offers. The page sends your position only while you are online.")),
+    el("p", {}, gettext("Go online to get jobs. The page sends your position only while you are online.")),
     el(
       "fieldset",
       {},

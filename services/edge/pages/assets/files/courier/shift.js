@@ -191,7 +191,7 @@ function showLosses(work, sent) {
     notify(lossOf({ jobId, number }), "warn");
   }
   if (isOnShift() && !isClosing() && work.courier?.state === "COURIER_STATE_OFFLINE")
-    notify(gettext("Your shift has ended. Go online to get offers again."), "warn");
+    notify(gettext("Your shift has ended. Go online to get jobs again."), "warn");
 }
 
 function showRefusal({ hasWrongCode, label }, problem) {
