@@ -16,7 +16,7 @@ from dispatcher.explain.timeline.subjects import jobs_in_history, people_in_hist
 from dispatcher.log.account_entries import Entries
 from dispatcher.log.sql import Connection, query, short_transaction
 from dispatcher.log.store import LogStore
-from dispatcher.money.ledger import WORKERS
+from dispatcher.money.ledger import statement_legs
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -117,9 +117,7 @@ class Rows:
     def _add_pay(self, event: events_pb.Event, body: Any, at_us: int) -> None:
         """Add the pay lines of couriers and reviewers, and the transfers of everybody."""
         job_id, review_id = paid_for(body)
-        legs = [leg for leg in body.postings.legs if leg.account in WORKERS]
-        legs += [transfer for transfer in body.postings.transfers if transfer.holder_id]
-        for number, leg in enumerate(legs):
+        for number, leg in enumerate(statement_legs(body.postings)):
             self.pay.append(
                 (
                     event.sequence,

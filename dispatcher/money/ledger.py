@@ -353,3 +353,9 @@ def _leg(
 ) -> types_pb.Posting:
     leg = types_pb.Posting(account=account, holder_id=holder, minor_units=amount, line=line)
     return leg if why is None else with_why(leg, why)
+
+
+def statement_legs(postings: types_pb.Postings) -> list[types_pb.Posting]:
+    """Return the pay lines of couriers and reviewers, and the transfers of everybody."""
+    pay = [leg for leg in postings.legs if leg.account in WORKERS]
+    return pay + [transfer for transfer in postings.transfers if transfer.holder_id]

@@ -102,7 +102,7 @@ def redacted(record: Record, erased: Erased) -> Record:
     """Remove the person from a record, in place, and return it."""
     if isinstance(record, events_pb.Event):
         _redact_request(record, erased)
-        if _is_opening(record):
+        if is_opening(record):
             return record
     record.DiscardUnknownFields()  # type: ignore[attr-defined]  # nobody knows whose data they hold
     remove_texts(record, erased)
@@ -138,7 +138,7 @@ def _may_name_people(descriptor: Descriptor) -> bool:
     return any(field.name in NAMES_PEOPLE for field in fields_below(descriptor))
 
 
-def _is_opening(event: events_pb.Event) -> bool:
+def is_opening(event: events_pb.Event) -> bool:
     """Return whether an event belongs to the opening of the market, whose operator is not a person."""
     body = event.WhichOneof("body")
     return (

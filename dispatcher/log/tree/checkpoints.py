@@ -1,0 +1,72 @@
+"""Sign and verify checkpoints (c2sp.org/tlog-checkpoint) and other notes (c2sp.org/signed-note), with Ed25519."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64decode, b64encode
+from contextlib import suppress
+from dataclasses import dataclass
+from hashlib import sha256
+
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+
+from dispatcher.log.tree.merkle import ProofError
+
+ED25519, KEY_ID_BYTES = b"\1", 4
+_CHECKPOINT = re.compile(r"(.+)\n([1-9][0-9]{0,17})\n([A-Za-z0-9+/]{43}=)\n")
+
+
+@dataclass(frozen=True, slots=True)
+class Checkpoint:
+    """The hash of the first ``size`` events of a log. ``origin``: the log's name."""
+
+    origin: str
+    size: int
+    root: bytes
+
+
+class Signer:
+    """Signs for the log with this name. ``seed``: the 32 bytes of the private key."""
+
+    def __init__(self, name: str, seed: bytes) -> None:
+        self._name, self._key = name, Ed25519PrivateKey.from_private_bytes(seed)
+        public = ED25519 + self._key.public_key().public_bytes_raw()
+        self._key_id = _key_id(name, public)
+        self.verifier_key = f"{name}+{self._key_id.hex()}+{b64encode(public).decode()}"
+
+    def sign(self, text: str) -> str:
+        """Return a signed note. The text must end with a newline."""
+        signature = b64encode(self._key_id + self._key.sign(text.encode())).decode()
+        return f"{text}\n— {self._name} {signature}\n"
+
+    def checkpoint(self, size: int, root: bytes) -> str:
+        """Return a signed checkpoint."""
+        return self.sign(f"{self._name}\n{size}\n{b64encode(root).decode()}\n")
+
+
+def _key_id(name: str, public: bytes) -> bytes:
+    return sha256(f"{name}\n".encode() + public).digest()[:KEY_ID_BYTES]
+
+
+def open_note(note: str, verifier_key: str) -> str:
+    """Return the text of a note. Raise ProofError unless this key has signed it. Ignore other signatures."""
+    text, _, signatures = note.rpartition("\n\n")
+    with suppress(ValueError, InvalidSignature):
+        name, key_id, encoded = verifier_key.split("+", 2)
+        public = b64decode(encoded, validate=True)
+        for found in re.findall(rf"^— {re.escape(name)} (\S+)\n", signatures, re.MULTILINE):
+            signature = b64decode(found, validate=True)
+            if signature[:KEY_ID_BYTES] == _key_id(name, public) == bytes.fromhex(key_id):
+                key = Ed25519PublicKey.from_public_bytes(public.removeprefix(ED25519))
+                key.verify(signature[KEY_ID_BYTES:], f"{text}\n".encode())
+                return f"{text}\n"
+    raise ProofError("the signature does not match the log's key")
+
+
+def open_checkpoint(note: str, verifier_key: str) -> Checkpoint:
+    """Return the content of a signed checkpoint. Raise ProofError unless it is one of this key's log."""
+    match = _CHECKPOINT.match(open_note(note, verifier_key))
+    if match is None or match[1] != verifier_key.partition("+")[0]:
+        raise ProofError("the signed text is not a checkpoint of this log")
+    return Checkpoint(match[1], int(match[2]), b64decode(match[3]))

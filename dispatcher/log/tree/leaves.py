@@ -1,0 +1,166 @@
+"""Turn events into leaves that neither erasure nor retention changes.
+
+People hold checkpoints of these bytes: the leaf of an existing event must never change. The decision record "A log that
+proves its past" describes the format.
+"""
+
+from __future__ import annotations
+
+import hmac
+import json
+import struct
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import cache
+from hashlib import sha256
+from typing import Any
+
+from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.message import Message
+
+from dispatcher.core.events import WITH_POSTINGS, paid_for
+from dispatcher.core.ids import SEPARATOR
+from dispatcher.core.redaction.people import NAMES_PEOPLE
+from dispatcher.core.redaction.records import OPENING_OPERATOR, is_opening
+from dispatcher.core.times import event_occurred_us
+from dispatcher.log.tree import merkle
+from dispatcher.log.tree.checkpoints import Signer
+from dispatcher.log.tree.receipts import LEAF_HEAD, VERSION, commitment
+from dispatcher.money.ledger import statement_legs
+from gig.v1 import events_pb2 as events_pb
+
+# The fields that erasure or retention rewrites. Leaves cover all others. Only a new field may join them.
+UNSEALED = frozenset(
+    {
+        *("Event.request", "ErasurePostponed.request"),
+        # Positions.
+        *("Event.road_legs", "Position.latitude", "Position.longitude", "Place.label"),
+        *("CourierOnline.latitude_e7", "CourierOnline.longitude_e7"),
+        *("RoundSettled.moved_latitude_e7_deltas", "RoundSettled.moved_longitude_e7_deltas"),
+        # The contents of jobs.
+        *("Job.items", "Job.reference", "Job.proofs", "JobSpec.content", "JobSpec.reference", "ProofAdded.proof"),
+        *("JobAttributes.items", "JobAttributes.reference", "JobStop.details", "Stop.details"),
+        # Texts that clients and couriers can write.
+        *("Job.end_reason", "JobStop.reason", "CashTaken.reason", "JobChange.reason", "JobCancelled.reason"),
+        *("OfferAnswered.reason", "ReservationAnswered.reason", "ReservationEnded.reason", "StopReported.reason"),
+        *("WorkReportedLate.reason", "JobReleased.reason", "JobFailed.reason", "CourierOffline.reason"),
+        *("CourierClosing.reason", "Rating.comment", "Rating.tags", "Review.statement"),
+        "ReviewStatementAdded.statement",
+        # Profiles.
+        *("Profile.display_name", "Profile.phone", "Profile.place", "Profile.roles", "Profile.columns"),
+        *("Profile.hourly_wage", "Admission.documents"),
+    }
+)
+
+# The number of each person, from 1, in the order in which the log first names them.
+People = dict[str, int]
+_Encoder = Callable[[Any, People], Any]
+_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+
+
+def encoding_of(event: events_pb.Event, people: People) -> bytes:
+    """Return the sealed fields of an event, and add those whom it names for the first time to ``people``."""
+    # The opening operator is nobody, even if a person has the same id.
+    return _json(_fields(event, {OPENING_OPERATOR: 0} if is_opening(event) else people)).encode()
+
+
+def _fields(record: Message, people: People) -> dict[int, Any]:
+    """Return the fields that are set, in the order of their numbers."""
+    return {one.number: encode(value, people) for one, value in record.ListFields() if (encode := _encoder(one))}
+
+
+def _numbers(names: str, people: People) -> list[int]:
+    return [people.setdefault(name, len(people) + 1) for name in names.split(SEPARATOR)]
+
+
+_BY_TYPE: dict[int, _Encoder] = {
+    FieldDescriptor.TYPE_MESSAGE: _fields,
+    FieldDescriptor.TYPE_BYTES: lambda value, _people: value.hex(),
+    FieldDescriptor.TYPE_DOUBLE: lambda value, _people: struct.pack(">d", value).hex(),
+}
+
+
+@cache
+def _encoder(one: FieldDescriptor) -> _Encoder | None:
+    if one.full_name.removeprefix("gig.v1.") in UNSEALED:
+        return None
+    if one.name == "party_ids":  # an erasure sorts them again, so their order must not give anybody a number
+        return lambda names, people: sorted(people.get(name, 0) for name in names)
+    encode = _numbers if one.name in NAMES_PEOPLE else _BY_TYPE.get(one.type, lambda value, _people: value)
+    return (lambda values, people: [encode(value, people) for value in values]) if one.is_repeated else encode
+
+
+def pay_of(event: events_pb.Event) -> dict[str, str]:
+    """Return what an event adds to the statement of each person, as JSON."""
+    kind = event.WhichOneof("body")
+    if kind not in WITH_POSTINGS:
+        return {}
+    body = getattr(event, kind)
+    job_id, review_id = paid_for(body)
+    about = {
+        "time_us": str(event_occurred_us(event, kind)),
+        "job_id": job_id,
+        "review_id": review_id,
+        "currency_code": body.postings.currency_code,
+    }
+    lines: dict[str, list[object]] = {}
+    for leg in statement_legs(body.postings):
+        line = {"kind": leg.line, "account": leg.account, "minor_units": str(leg.minor_units)}
+        lines.setdefault(leg.holder_id, []).append(line)
+    return {person_id: _json({**about, "lines": own}) for person_id, own in lines.items()}
+
+
+def leaf_of(event: events_pb.Event, chain: bytes) -> tuple[bytes, dict[str, tuple[bytes, str]]]:
+    """Return an event's leaf, and the salt and the pay of each person. ``chain``: that of LogTree after the event."""
+    salted = {
+        person_id: (hmac.digest(chain, b"salt %d" % place, "sha256"), pay)
+        for place, (person_id, pay) in enumerate(pay_of(event).items())
+    }
+    head = LEAF_HEAD.pack(VERSION, event.sequence, hmac.digest(chain, b"event", "sha256"))
+    return head + b"".join(commitment(*one) for one in salted.values()), salted
+
+
+def signer_of(market_id: str, secret: bytes) -> Signer:
+    """Return the signer of a market. Its key follows from the secret, so it survives a restore and a failover."""
+    return Signer(f"gig-dispatch/{market_id}", hmac.digest(secret, b"checkpoints", "sha256"))
+
+
+@dataclass(frozen=True, slots=True)
+class Sealed:
+    """``hashes``: those of the subtrees that a leaf completes. ``introduces``: whether its event names somebody new."""
+
+    leaf: bytes
+    hashes: list[bytes]
+    introduces: bool
+
+
+@dataclass(slots=True)
+class LogTree:
+    """The tree of a log's first ``size`` events.
+
+    ``chain``: a hash of all of them, the market's secret included. It keys the salts, and never leaves the server.
+    ``signer``: None until an event with the secret is added.
+    """
+
+    size: int = 0
+    chain: bytes = bytes(merkle.HASH_BYTES)
+    peaks: list[bytes] = field(default_factory=list)
+    people: People = field(default_factory=dict)
+    market_id: str = ""
+    signer: Signer | None = None
+
+    def add(self, event: events_pb.Event) -> Sealed:
+        """Add the log's next event."""
+        known = len(self.people)
+        self.chain = sha256(self.chain + encoding_of(event, self.people)).digest()
+        leaf, _ = leaf_of(event, self.chain)
+        hashes = merkle.append(self.peaks, self.size, leaf)
+        self.size += 1
+        self.market_id = self.market_id or event.market_opened.market_id
+        if self.signer is None and (secret := event.market_opened.secret or event.market_resumed.secret):
+            self.signer = signer_of(self.market_id, secret)
+        return Sealed(leaf, hashes, len(self.people) > known)
+
+    @property
+    def root(self) -> bytes:
+        return merkle.root_of(self.peaks)

@@ -1,0 +1,102 @@
+"""Merkle trees of RFC 9162, section 2.1, with SHA-256: roots, and proofs of inclusion and consistency.
+
+A subtree is the range of its leaves' indexes. A path lists the subtrees whose hashes make a proof, from the bottom up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import reduce
+from hashlib import sha256
+
+HASH_BYTES = 32
+
+
+class ProofError(ValueError):
+    """A proof, a checkpoint or a receipt is not valid. The message says why."""
+
+
+def leaf_hash(leaf: bytes) -> bytes:
+    """Return the hash of a subtree of one leaf."""
+    return sha256(b"\0" + leaf).digest()
+
+
+def node_hash(left: bytes, right: bytes) -> bytes:
+    """Return the hash of a subtree from those of its children."""
+    return sha256(b"\1" + left + right).digest()
+
+
+def peaks_of(tree: range) -> list[range]:
+    """Return the largest subtrees whose sizes are powers of two, from the left. Later leaves never change them."""
+    if len(tree).bit_count() <= 1:
+        return [tree] if tree else []
+    left, right = _children(tree)
+    return [left, *peaks_of(right)]
+
+
+def root_of(peaks: Sequence[bytes]) -> bytes:
+    """Return the hash of a tree from the hashes of its peaks."""
+    return reduce(lambda right, left: node_hash(left, right), reversed(peaks)) if peaks else sha256().digest()
+
+
+def append(peaks: list[bytes], index: int, leaf: bytes) -> list[bytes]:
+    """Add a leaf to a tree's peaks, and return the hashes of the subtrees of 1, 2, 4, ... leaves that it completes."""
+    completed = [leaf_hash(leaf)]
+    while index & 1:
+        completed.append(node_hash(peaks.pop(), completed[-1]))
+        index >>= 1
+    peaks.append(completed[-1])
+    return completed
+
+
+def _children(tree: range) -> tuple[range, range]:
+    split = 1 << (len(tree) - 1).bit_length() - 1
+    return tree[:split], tree[split:]
+
+
+def _siblings(subtree: range, tree: range) -> list[range]:
+    if subtree == tree:
+        return []
+    left, right = _children(tree)
+    return [*_siblings(subtree, left), right] if subtree.start in left else [*_siblings(subtree, right), left]
+
+
+def inclusion_path(index: int, size: int) -> list[range]:
+    """Return the path that proves a leaf, for 0 <= ``index`` < ``size``."""
+    return _siblings(range(index, index + 1), range(size))
+
+
+def consistency_path(old_size: int, size: int) -> list[range]:
+    """Return the path that proves that a tree extends a smaller one. It is empty unless 0 < ``old_size`` < ``size``."""
+    if not 0 < old_size < size:
+        return []
+    last = peaks_of(range(old_size))[-1]
+    # If the old tree has one peak, the verifier knows its hash.
+    return ([last] if last.start else []) + _siblings(last, range(size))
+
+
+def _climb(start: bytes, index: int, path: Sequence[range], proof: Sequence[bytes]) -> bytes:
+    """Return the root, given the hash of a subtree that holds leaf ``index``. Return b"" for a malformed proof."""
+    if [len(one) for one in proof] != [HASH_BYTES] * len(path):
+        return b""
+    for sibling, other in zip(path, proof, strict=True):
+        start = node_hash(start, other) if sibling.start > index else node_hash(other, start)
+    return start
+
+
+def check_inclusion(leaf: bytes, index: int, size: int, root: bytes, proof: Sequence[bytes]) -> None:
+    """Raise ProofError unless the tree has this leaf at this index."""
+    if not 0 <= index < size or _climb(leaf_hash(leaf), index, inclusion_path(index, size), proof) != root:
+        raise ProofError(f"the checkpoint does not include this version of event {index + 1}")
+
+
+def check_consistency(old_size: int, old_root: bytes, size: int, root: bytes, proof: Sequence[bytes]) -> None:
+    """Raise ProofError unless the tree begins with all leaves of the old tree, which has at least one."""
+    if size < old_size:
+        raise ProofError(f"the log had {old_size} events, and now has only {size}")
+    path = consistency_path(old_size, size)
+    if not path or path[0].start == old_size:
+        path, proof = [range(old_size), *path], [old_root, *proof]
+    old_peaks = [one for subtree, one in zip(path, proof, strict=False) if subtree.start < old_size]
+    if not proof or root_of(old_peaks[::-1]) != old_root or _climb(proof[0], old_size - 1, path[1:], proof[1:]) != root:
+        raise ProofError(f"the first {old_size} events are not those of the earlier checkpoint")

@@ -1,0 +1,63 @@
+"""Check a worker's receipt, without the server and without the log."""
+
+from __future__ import annotations
+
+import json
+import struct
+from base64 import b64encode
+from dataclasses import dataclass
+from hashlib import sha256
+
+from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint, open_note
+from dispatcher.log.tree.merkle import HASH_BYTES, ProofError, check_inclusion
+from gig.v1 import log_service_pb2 as pb
+
+# A leaf begins with its version, its event's sequence and a digest. A commitment follows for each person with lines.
+VERSION, LEAF_HEAD = 1, struct.Struct(">BQ32s")
+
+
+@dataclass(frozen=True, slots=True)
+class ProvedLine:
+    """A line or a transfer of a statement. ``kind``: a PriceLineKind. ``account``: an Account."""
+
+    sequence: int
+    time_us: int
+    job_id: str
+    review_id: str
+    currency_code: str
+    kind: int
+    account: int
+    minor_units: int
+
+
+def commitment(salt: bytes, pay: str) -> bytes:
+    """Return the hash by which a leaf fixes a person's lines without showing them."""
+    return sha256(salt + pay.encode()).digest()
+
+
+def attribution_of(receipt: pb.Receipt) -> str:
+    """Return the text by whose signature the server confirms whose entries these are."""
+    digest = sha256(b"".join(commitment(entry.salt, entry.pay) for entry in receipt.entries)).digest()
+    return f"gig-dispatch receipt v1\n{receipt.worker_id}\n{b64encode(digest).decode()}\n"
+
+
+def check_receipt(receipt: pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]]:
+    """Return the checkpoint and the lines that a receipt proves under its own key. Raise ProofError."""
+    checkpoint = open_checkpoint(receipt.checkpoint, receipt.verifier_key)
+    if open_note(receipt.attribution, receipt.verifier_key) != attribution_of(receipt):
+        raise ProofError("the server has signed the receipt for another person or with other lines")
+    try:
+        return checkpoint, [line for entry in receipt.entries for line in _proved_lines(entry, checkpoint)]
+    except (struct.error, ValueError, LookupError, TypeError) as error:
+        raise ProofError(f"an entry of the receipt is not valid: {error}") from error
+
+
+def _proved_lines(entry: pb.ReceiptEntry, checkpoint: Checkpoint) -> list[ProvedLine]:
+    version, sequence, _digest = LEAF_HEAD.unpack_from(entry.leaf)
+    check_inclusion(entry.leaf, sequence - 1, checkpoint.size, checkpoint.root, entry.inclusion)
+    commitments = [entry.leaf[at : at + HASH_BYTES] for at in range(LEAF_HEAD.size, len(entry.leaf), HASH_BYTES)]
+    if version != VERSION or len(entry.salt) != HASH_BYTES or commitment(entry.salt, entry.pay) not in commitments:
+        raise ProofError(f"event {sequence} does not have these lines")
+    pay = json.loads(entry.pay)
+    about = sequence, int(pay["time_us"]), pay["job_id"], pay["review_id"], pay["currency_code"]
+    return [ProvedLine(*about, line["kind"], line["account"], int(line["minor_units"])) for line in pay["lines"]]
