@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import zlib
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import groupby
-from typing import Any
+from typing import Any, TypeVar
 
 import asyncpg
 from google.protobuf.message import DecodeError
@@ -33,6 +34,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
 log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 # Key of the lock for migrations: any constant that all processes share.
 MIGRATION_LOCK = 7_164_190_001
@@ -79,6 +81,19 @@ async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
         await connection.close()
     settings = {"application_name": APPLICATION}
     return await connector.pool(min_size=1, max_size=size, command_timeout=COMMAND_LIMIT_S, server_settings=settings)
+
+
+def run_connected(dsn: str, work: Callable[[Connection], Awaitable[T]]) -> T:
+    """Return the result of ``work``, which gets a new connection. For child processes."""
+
+    async def run() -> T:
+        connection = await Connector(dsn).connect(command_timeout=COMMAND_LIMIT_S)
+        try:
+            return await work(connection)
+        finally:
+            await connection.close()
+
+    return asyncio.run(run())
 
 
 async def migrate(connection: Connection) -> None:
@@ -248,7 +263,7 @@ class LogStore(LogReader):
 
     async def end_restore(self) -> None:
         """Let the market be served."""
-        self.epoch = await self.pool.fetchval(query("set_epoch"), self.market_id, self.epoch, 1)
+        self.epoch = await self.pool.fetchval(query("end_restore"), self.market_id, self.epoch)
 
     async def append(self, events: Sequence[events_pb.Event]) -> None:
         """Append events durably. Raises StaleWriter if another process has acquired the market, and LogRewound."""

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import logging
 
-from dispatcher.core.errors import StaleWriter
+from dispatcher.core.errors import StaleWriter, WrongState
 from dispatcher.log.conversion import LogConversion
 from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
 from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
+from dispatcher.log.tree.stored import matches_log
 from gig.v1 import events_pb2 as events_pb
 
 log = logging.getLogger(__name__)
 
 # Events between two messages about the progress.
 REPORT_EVERY = 500 * READ_BATCH
+
+SEALED_LOG_CHANGED = (
+    "after the upgrade, the log of market {!r} would not match its signed checkpoints, so it is left unchanged: "
+    "start the earlier version, and check the log against a checkpoint"
+)
 
 
 class _ConvertingReader(LogReader):
@@ -41,7 +47,7 @@ async def upgrade_log(store: LogStore) -> bool:
 
     The caller must hold the market's lock and have acquired ``store``. Snapshots are dropped, and so are the tables if
     an event has changed: loading the market computes them again. Changes nothing if it raises: DamagedLog for an event
-    that cannot be read, or StaleWriter if another process acquires the market meanwhile.
+    that cannot be read, WrongState if a leaf would change, or StaleWriter if another process acquires the market.
     """
     market_id = store.market_id
     if not await store.pool.fetchval(query("needs_conversion"), market_id):
@@ -52,6 +58,8 @@ async def upgrade_log(store: LogStore) -> bool:
         changed = await _convert_events(connection, market_id)
         await connection.execute(query("drop_snapshots_from"), market_id, 0, timeout=MIGRATION_LIMIT_S)
         if changed:
+            if not await matches_log(LogReader(connection, market_id)):
+                raise WrongState("SEALED_LOG_CHANGED", SEALED_LOG_CHANGED.format(market_id))
             await connection.execute(query("reset_tables"), market_id, timeout=MIGRATION_LIMIT_S)
             await note_rewriting(connection, market_id, store.last_sequence + 1)
         if not await connection.fetchval(query("end_upgrade"), market_id, store.epoch):

@@ -39,6 +39,7 @@ from services.worker.methods.access_service import AccessService
 from services.worker.methods.addresses import Addresses
 from services.worker.methods.courier_service import CourierService
 from services.worker.methods.job_service import JobService
+from services.worker.methods.log_service import LogService
 from services.worker.methods.no_offers import NoOffers
 from services.worker.methods.operations_service import OperationsService
 from services.worker.methods.oversight_service import OversightService
@@ -67,6 +68,7 @@ _SERVICES = (
     CourierService,
     RatingService,
     PayService,
+    LogService,
     TransparencyService,
     OversightService,
     OperationsService,
@@ -101,6 +103,7 @@ class MarketWorker:
         self,
         host: MarketHost,
         transparency: TransparencyService,
+        proofs: LogService,
         past: PastPictures,
         zone_reader: ZoneReader,
         order_reader: OrderReader,
@@ -118,6 +121,7 @@ class MarketWorker:
             PeopleService(served),
             PayService(served),
             transparency,
+            proofs,
             host.webhooks,
             PageService(host.overview, past),
             OversightService(host.overview, zone_reader, matchers),
@@ -184,7 +188,7 @@ class SharedParts:
     """The resources that the markets of a process share: connections, child processes and metrics.
 
     ``dsn``: URL of the database, for child processes. ``rerun_process``: computes rounds again to explain them.
-    ``past_process``: computes markets at earlier moments.
+    ``past_process``: computes markets at earlier moments. ``seal_process``: hashes their logs.
     ``snapshots``, ``retention``: the timers of these tasks. ``address_queries``: limits the queries of searches.
     """
 
@@ -195,6 +199,7 @@ class SharedParts:
     solver: SolverProcesses
     rerun_process: WarmProcess
     past_process: WarmProcess
+    seal_process: WarmProcess
     zone_reader: ZoneReader
     order_reader: OrderReader
     routers: Routers
@@ -247,8 +252,16 @@ class MarketRuntime:
         transparency = TransparencyService(host.served, host.readings, no_offers, self._erasures, dsn)
         self._addresses = _address_source(config, shared)
         past = PastPictures(dsn, shared.past_process)
+        self._proofs = LogService(host.served, dsn, shared.seal_process)
         worker = MarketWorker(
-            host, transparency, past, shared.zone_reader, shared.order_reader, self._addresses, settings.matchers
+            host,
+            transparency,
+            self._proofs,
+            past,
+            shared.zone_reader,
+            shared.order_reader,
+            self._addresses,
+            settings.matchers,
         )
         self.calls = traced(worker, "worker", config.market_id)
 
@@ -334,4 +347,6 @@ class MarketRuntime:
 
     async def _stop_tasks(self) -> None:
         await self.dispatch.drain()
-        await asyncio.gather(self._erasures.stop(), *(timer.remove(task) for timer, task in self._periodic_tasks))
+        await asyncio.gather(
+            self._erasures.stop(), self._proofs.stop(), *(timer.remove(task) for timer, task in self._periodic_tasks)
+        )

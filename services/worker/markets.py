@@ -79,7 +79,7 @@ class Markets:
         self._metrics = ServiceMetrics(registry)
         self._solver = SolverProcesses(settings.solver_processes, settings.matchers)
         self._rerun_process, self._zone_reader, self._order_reader = WarmProcess(), ZoneReader(), OrderReader()
-        self._past_process = WarmProcess(call_limit_s=PAST_LIMIT_S)
+        self._past_process, self._seal_process = WarmProcess(call_limit_s=PAST_LIMIT_S), WarmProcess()
         snapshots, retention = TaskTimer(snapshot_tasks.CHECK_EVERY_S), TaskTimer(retention_tasks.EVERY_S)
         self.supervision = Supervision()
         self._shared = SharedParts(
@@ -90,6 +90,7 @@ class Markets:
             solver=self._solver,
             rerun_process=self._rerun_process,
             past_process=self._past_process,
+            seal_process=self._seal_process,
             zone_reader=self._zone_reader,
             order_reader=self._order_reader,
             routers=Routers(self.supervision.start, self._metrics.router),
@@ -195,6 +196,7 @@ class Markets:
         self._solver.close()
         self._rerun_process.close()
         self._past_process.close()
+        self._seal_process.close()
         self._zone_reader.close()
         self._order_reader.close()
 

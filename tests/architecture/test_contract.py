@@ -27,6 +27,7 @@ def test_only_public_data_is_open_to_clients_couriers_and_vendors_without_naming
     assert {path for path, method in METHOD_TABLE.items() if method.access.all & {CLIENT, COURIER, VENDOR}} == {
         "JobService/ReverseGeocode",
         "JobService/SearchAddresses",
+        "LogService/GetCheckpoint",
         "OversightService/GetPolicy",
         "OversightService/GetZones",
         "PageService/GetJobNumbers",

@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import log_service_pb2_grpc as log_rpc
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
@@ -38,6 +39,7 @@ from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
 from services.worker.market_runtime import MarketWorker
+from services.worker.methods.log_service import LogService
 from services.worker.methods.no_offers import NoOffers
 from services.worker.methods.transparency_service import TransparencyService
 from services.worker.methods.zones import ZoneReader
@@ -65,6 +67,7 @@ class HandMarket:
         self.oversight = oversight_rpc.OversightServiceStub(channel)
         self.pages = page_rpc.PageServiceStub(channel)
         self.pay = pay_rpc.PayServiceStub(channel)
+        self.proofs = log_rpc.LogServiceStub(channel)
         self.ratings = rating_rpc.RatingServiceStub(channel)
         self.transparency = transparency_rpc.TransparencyServiceStub(channel)
         self._rounds = Rounds(host.dispatch_parts, SolverThread(), ServiceMetrics(CollectorRegistry()))
@@ -121,8 +124,9 @@ async def hand_market(
     erasures = Erasures(host.erasure_parts, postgres.dsn)
     transparency = TransparencyService(host.served, host.readings, no_offers, erasures, postgres.dsn)
     past_process = WarmProcess()
+    proofs = LogService(host.served, postgres.dsn, past_process)
     worker = MarketWorker(
-        host, transparency, PastPictures(postgres.dsn, past_process), zone_reader, order_reader, addresses
+        host, transparency, proofs, PastPictures(postgres.dsn, past_process), zone_reader, order_reader, addresses
     )
     rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
     await host.start()
@@ -133,6 +137,7 @@ async def hand_market(
             yield HandMarket(host, clock, channel, rpc.port, worker)
     finally:
         acknowledging.cancel()
+        await proofs.stop()
         await host.stop()
         await rpc.stop(0)
         rerun_process.close()

@@ -33,6 +33,8 @@ from gig.v1 import events_pb2 as events_pb
 UNSEALED = frozenset(
     {
         *("Event.request", "ErasurePostponed.request"),
+        # During an erasure, it holds the pseudonym while other events still hold the id.
+        "DataAccessed.subject_ids",
         # Positions.
         *("Event.road_legs", "Position.latitude", "Position.longitude", "Place.label"),
         *("CourierOnline.latitude_e7", "CourierOnline.longitude_e7"),

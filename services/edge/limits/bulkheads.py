@@ -43,6 +43,10 @@ WIDTHS: Mapping[str, Width] = complete(
         "reports": Width(running=1, waiting=16, per_caller=1),
         # Couriers share a notice, so only a few of these replay the log.
         "notices": Width(running=1, waiting=64, per_caller=1),
+        # They wait together until the newest events are sealed.
+        "checkpoints": Width(running=32, waiting=256, per_caller=4),
+        # Each proves up to 2,000 events.
+        "receipts": Width(running=4, waiting=64, per_caller=4),
         # Each rewrites the log.
         "erasures": Width(running=1, waiting=16, per_caller=1),
         # Each reads a spreadsheet, and searches and prices up to 50 of its rows. One caller cannot fill it.

@@ -24,6 +24,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.log_service_pb2 import GetReceiptRequest
 from gig.v1.types_pb2 import Reason
 
 # --- Lines and totals
@@ -194,7 +195,9 @@ def _money(minor_units: int, currency: str) -> types_pb.Money:
 LATEST_US = 253_402_300_800_000_000
 
 
-def period_of(request: pb.GetStatementRequest, market_zone: tzinfo) -> tuple[int | None, int | None]:
+def period_of(
+    request: pb.GetStatementRequest | GetReceiptRequest, market_zone: tzinfo
+) -> tuple[int | None, int | None]:
     """Return the start and the end in microseconds, None if the period is open. Raises InvalidField."""
     if request.HasField("period"):
         if request.HasField("start_time") or request.HasField("end_time"):
@@ -203,7 +206,9 @@ def period_of(request: pb.GetStatementRequest, market_zone: tzinfo) -> tuple[int
     return bounds_of(request)
 
 
-def bounds_of(request: pb.GetStatementRequest | pb.GetAccountRequest) -> tuple[int | None, int | None]:
+def bounds_of(
+    request: pb.GetStatementRequest | pb.GetAccountRequest | GetReceiptRequest,
+) -> tuple[int | None, int | None]:
     """Return start_time and end_time in microseconds, None for each that is absent. Raises InvalidField."""
     start = micros(request.start_time) if request.HasField("start_time") else None
     end = micros(request.end_time) if request.HasField("end_time") else None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from concurrent.futures import Executor
 from dataclasses import dataclass
 from time import monotonic
@@ -17,11 +17,10 @@ from typing import TypeVar
 import asyncpg
 
 from dispatcher.core.redaction import Erased
-from dispatcher.log.connecting import Connector
 from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.erasure import RedactedEvents, search
 from dispatcher.log.sql import DATABASE_ERRORS, Connection, begin_rewriting, query
-from dispatcher.log.store import COMMAND_LIMIT_S, LogReader, packed
+from dispatcher.log.store import LogReader, packed, run_connected
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import Touched
 from services.runtime.logs import redact_error
@@ -53,7 +52,7 @@ def import_module() -> None:
 
 def search_log(dsn: str, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
     """Find and redact the person's events with sequences above ``after``, up to ``until``."""
-    return _connected(dsn, lambda connection: search(connection, market_id, erased, after, until))
+    return run_connected(dsn, lambda connection: search(connection, market_id, erased, after, until))
 
 
 def rename_snapshot(dsn: str, market_id: str, erased: Erased, touched: Touched, sequence: int) -> Renamed | None:
@@ -69,7 +68,7 @@ def rename_snapshot(dsn: str, market_id: str, erased: Erased, touched: Touched, 
             log.warning("The snapshot at event %d is unusable (%s): deleting it", sequence, type(error).__name__)
             return None
 
-    return _connected(dsn, work)
+    return run_connected(dsn, work)
 
 
 def _renamed(market: Market, measures: str, erased: Erased, touched: Touched) -> Renamed:
@@ -85,19 +84,6 @@ def _renamed_measures(text: str, erased: Erased) -> str:
         return INCOMPLETE
     measures.rename(erased.person_id, erased.pseudonym)
     return measures.to_json()
-
-
-def _connected(dsn: str, work: Callable[[Connection], Awaitable[T]]) -> T:
-    """Return the result of ``work``, which gets a new connection."""
-
-    async def run() -> T:
-        connection = await Connector(dsn).connect(command_timeout=COMMAND_LIMIT_S)
-        try:
-            return await work(connection)
-        finally:
-            await connection.close()
-
-    return asyncio.run(run())
 
 
 # --- The transaction

@@ -20,6 +20,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import log_service_pb2 as log_pb
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -133,6 +134,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
             request_id="cross", job_id=job_id, rater="ACTOR_CLIENT", rater_id=person, stars=3
         ),
         "PayService/GetStatement": pay_pb.GetStatementRequest(worker_id=person),
+        "LogService/GetReceipt": log_pb.GetReceiptRequest(worker_id=person),
         "PayService/GetAccount": pay_pb.GetAccountRequest(person_id=person),
         "PayService/GetMonth": months_pb.GetMonthRequest(person_id=person),
         "PayService/ListMonthLines": months_pb.ListMonthLinesRequest(person_id=person),
@@ -282,6 +284,7 @@ def test_each_role_can_call_exactly_the_methods_that_the_contract_gives_it(answe
 def test_a_representative_can_call_only_methods_about_the_whole_market(answers) -> None:
     allowed = {path for path in METHODS if set(answers[Attempt(path, REPRESENTATIVE)]) != DENIED}
     assert allowed == {
+        "LogService/GetCheckpoint",
         "OversightService/GetPolicy",
         "OversightService/GetZones",
         "TransparencyService/GetMarketMeasures",

@@ -1,0 +1,89 @@
+"""The tree in PostgreSQL: seal events, which means to store their hashes, and read the hashes of proofs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from dispatcher.core.errors import DamagedLog
+from dispatcher.log.sql import Connection, query
+from dispatcher.log.store import READ_BATCH, LogReader, run_connected
+from dispatcher.log.tree.leaves import LogTree, encoding_of
+from dispatcher.log.tree.merkle import HASH_BYTES, peaks_of, root_of
+
+# Events that one transaction seals. They take a few seconds.
+SEAL_BATCH = 20_000
+
+# The trees that this process has extended last, by market, each after the version of its log. Without them, each
+# batch would read one event for every person.
+_recent: dict[str, tuple[str, LogTree]] = {}
+
+
+async def last_sealed(log: LogReader) -> tuple[int, bytes]:
+    """Return the size and the chain of the stored tree."""
+    row = await log.database.fetchrow(query("last_leaf"), log.market_id)
+    return (row["sequence"], row["chain"]) if row else (0, LogTree().chain)
+
+
+async def chains_of(log: LogReader, sequences: Sequence[int]) -> dict[int, bytes]:
+    """Return the chains of sealed events, by sequence."""
+    rows = await log.database.fetch(query("leaves_among"), log.market_id, sequences)
+    return {row["sequence"]: row["chain"] for row in rows}
+
+
+async def hashes_of(log: LogReader, paths: Sequence[Sequence[range]]) -> list[list[bytes]]:
+    """Return the hash of each subtree of each path. Their events must be sealed."""
+    peaks = {subtree: peaks_of(subtree) for subtree in set().union(*paths)}
+    ends = {peak.stop for own in peaks.values() for peak in own}
+    rows = await log.database.fetch(query("leaves_among"), log.market_id, list(ends))
+    stored = {
+        range(end - 2**level, end): hashes[level * HASH_BYTES : (level + 1) * HASH_BYTES]
+        for end, _chain, hashes in rows
+        for level in range(len(hashes) // HASH_BYTES)
+    }
+    roots = {subtree: root_of([stored[peak] for peak in own]) for subtree, own in peaks.items()}
+    return [[roots[subtree] for subtree in path] for path in paths]
+
+
+def seal_in_process(dsn: str, market_id: str) -> bool:
+    """Seal the next batch of events, and return whether more may follow. Raises DamagedLog."""
+    return run_connected(dsn, lambda connection: _seal(connection, market_id))
+
+
+async def _seal(connection: Connection, market_id: str) -> bool:
+    log, rows = LogReader(connection, market_id), []
+    # In one snapshot of the database, a person has one name, even while an erasure commits.
+    async with connection.transaction(isolation="repeatable_read"):
+        version, last = await connection.fetchval(query("rewriting_version"), market_id), await last_sealed(log)
+        known_version, tree = _recent.pop(market_id, ("", LogTree()))
+        if (known_version, tree.size, tree.chain) != (version, *last):
+            tree = await _load(log, *last)
+        async for event in log.read(tree.size):
+            if event.sequence != tree.size + 1:
+                raise DamagedLog(market_id, tree.size + 1, "missing", "the row is missing")
+            sealed, lost = tree.add(event), event.market_resumed.lost_events
+            rows.append((market_id, tree.size, tree.chain, b"".join(sealed.hashes), sealed.introduces, lost))
+            if len(rows) == SEAL_BATCH:
+                break
+        await connection.copy_records_to_table("tree_leaf", records=rows)
+    _recent[market_id] = version, tree
+    return len(rows) == SEAL_BATCH
+
+
+async def _load(log: LogReader, size: int, chain: bytes) -> LogTree:
+    """Return the stored tree. People get their numbers again from the events that first name them."""
+    [peaks] = await hashes_of(log, [peaks_of(range(size))])
+    tree = LogTree(size, chain, peaks)
+    sequences = [row["sequence"] for row in await log.database.fetch(query("introductions"), log.market_id)]
+    for first in range(0, len(sequences), READ_BATCH):
+        for event in await log.read_among(sequences[first : first + READ_BATCH]):
+            encoding_of(event, tree.people)
+    return tree
+
+
+async def matches_log(log: LogReader) -> bool:
+    """Return whether the sealed events still give the stored tree. Reads all of them."""
+    (size, chain), tree = await last_sealed(log), LogTree()
+    while events := await log.read_batch(tree.size, min(READ_BATCH, size - tree.size)):
+        for event in events:
+            tree.add(event)
+    return tree.chain == chain

@@ -1,0 +1,113 @@
+"""LogService: signed checkpoints of the log, and receipts for statements. Events are sealed only when somebody asks."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from time import monotonic
+
+from dispatcher.core.errors import InvalidField, MarketUnavailable
+from dispatcher.log import lookups
+from dispatcher.log.sql import query
+from dispatcher.log.tree import merkle, stored
+from dispatcher.log.tree.checkpoints import Signer
+from dispatcher.log.tree.leaves import leaf_of, signer_of
+from dispatcher.log.tree.receipts import attribution_of
+from dispatcher.market import queries
+from gig.v1 import log_service_pb2 as pb
+from services.calls.call import Call
+from services.runtime.logs import redact_error
+from services.runtime.tasks import end_tasks
+from services.runtime.warm_process import WarmProcess
+from services.worker.host.served_market import ServedMarket
+from services.worker.methods.statements import period_of
+
+log = logging.getLogger(__name__)
+
+# Wall seconds that a call waits for its events to be sealed. Sealing goes on without it.
+WAIT_LIMIT_S = 8.0
+# The most events in a receipt, each about 1 kB, and how many are proved before yielding to the event loop.
+MAX_ENTRIES, PROVED_AT_ONCE = 2_000, 25
+
+
+class LogService:
+    """``process``: seals events. ``dsn``: URL of the database, for that process."""
+
+    def __init__(self, served: ServedMarket, dsn: str, process: WarmProcess) -> None:
+        self._served, self._store, self._dsn, self._process = served, served.database.store, dsn, process
+        self._sealing: asyncio.Task[bool] | None = None
+
+    async def stop(self) -> None:
+        """Interrupt the sealing. The next call continues it."""
+        await end_tasks([self._sealing] if self._sealing else [])
+
+    async def get_checkpoint(self, call: Call[pb.GetCheckpointRequest]) -> pb.GetCheckpointResponse:
+        size, signer = await self._sealed()
+        root, consistency = await self._root(size, call.request.known_size)
+        rewinds = await self._store.pool.fetch(query("rewinds"), self._served.market_id, call.request.known_size)
+        return pb.GetCheckpointResponse(
+            checkpoint=signer.checkpoint(size, root),
+            verifier_key=signer.verifier_key,
+            consistency=consistency,
+            rewinds=[pb.LogRewind(**row) for row in rewinds],
+        )
+
+    async def get_receipt(self, call: Call[pb.GetReceiptRequest]) -> pb.GetReceiptResponse:
+        request, served = call.request, self._served
+        start, end = await asyncio.to_thread(period_of, request, queries.time_zone(served.market))
+        lines, transfers = await lookups.statement(
+            await served.current_tables(), served.market_id, request.worker_id, start, end, request.job_id
+        )
+        sequences = sorted({line.sequence for line in (*lines, *transfers)})
+        if len(sequences) > MAX_ENTRIES:
+            raise InvalidField("start_time", f"a receipt covers at most {MAX_ENTRIES} events: choose a shorter period")
+        size, signer = await self._sealed()
+        root, consistency = await self._root(size, request.known_size)
+        receipt = pb.Receipt(
+            checkpoint=signer.checkpoint(size, root), verifier_key=signer.verifier_key, worker_id=request.worker_id
+        )
+        for first in range(0, len(sequences), PROVED_AT_ONCE):
+            await self._add_entries(receipt, sequences[first : first + PROVED_AT_ONCE], size)
+        receipt.attribution = signer.sign(attribution_of(receipt))
+        return pb.GetReceiptResponse(receipt=receipt, consistency=consistency)
+
+    async def _add_entries(self, receipt: pb.Receipt, sequences: Sequence[int], size: int) -> None:
+        events, chains = await self._store.read_among(sequences), await stored.chains_of(self._store, sequences)
+        proofs = await stored.hashes_of(self._store, [merkle.inclusion_path(one.sequence - 1, size) for one in events])
+        for event, proof in zip(events, proofs, strict=True):
+            leaf, salted = leaf_of(event, chains[event.sequence])
+            if receipt.worker_id in salted:  # an erasure renames the worker on the log before it does in the tables
+                salt, pay = salted[receipt.worker_id]
+                receipt.entries.add(leaf=leaf, salt=salt, pay=pay, inclusion=proof)
+
+    async def _root(self, size: int, known_size: int) -> tuple[bytes, list[bytes]]:
+        """Return the root of a tree, and the proof that it extends a smaller one."""
+        [root], proof = await stored.hashes_of(self._store, [[range(size)], merkle.consistency_path(known_size, size)])
+        return root, proof
+
+    async def _sealed(self) -> tuple[int, Signer]:
+        """Return the number of events so far, once they are durable and sealed. Raises MarketUnavailable.
+
+        Sign no later event: a failover can still lose it.
+        """
+        size, signer = await self._served.read(lambda now: (now.sequence, signer_of(now.market_id, now.secret)))
+        deadline_s = monotonic() + WAIT_LIMIT_S
+        while (await stored.last_sealed(self._store))[0] < size:
+            if self._sealing is None or self._sealing.done():
+                self._sealing = asyncio.create_task(self._seal())
+            sealing = self._sealing
+            await asyncio.wait([sealing], timeout=deadline_s - monotonic())
+            if not sealing.done() or sealing.cancelled() or not sealing.result():
+                raise MarketUnavailable("LOG_BEING_SEALED", "the newest events are not sealed yet: try again later")
+        return size, signer
+
+    async def _seal(self) -> bool:
+        """Seal events up to the end of the log, and return whether that succeeded."""
+        try:
+            while await self._process.run(stored.seal_in_process, self._dsn, self._served.market_id):
+                log.info("sealing the log of market %r: more events follow", self._served.market_id)
+        except Exception as error:  # no call may be waiting for the error, and the market must go on
+            log.error("the log of market %r could not be sealed: %s", self._served.market_id, redact_error(error))
+            return False
+        return True

@@ -1,0 +1,118 @@
+"""Every change of a time, an amount, a decision, a person or the order changes the root. No honest rewriting does."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher.core.events import BODIES
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased, redacted, texts
+from dispatcher.core.redaction.people import NAMES_PEOPLE
+from dispatcher.log.files import read_log
+from dispatcher.log.privacy import old_positions
+from dispatcher.log.tree.leaves import UNSEALED, LogTree
+from gig.v1.events_pb2 import Event
+from tests.support.fuzz.contract import FieldPath, paths_of
+
+PEOPLE = ("ann", "bo", "opening")
+PATHS = list(paths_of(Event.DESCRIPTOR))
+RECORDED = Path(__file__).parents[2] / "services/served/b5c4de13_accounts.log.gz"
+
+
+def root(events: Iterable[Event]) -> bytes:
+    tree = LogTree()
+    for event in events:
+        tree.add(event)
+    return tree.root
+
+
+def name_of(field: Any) -> str:
+    return f"{field.containing_type.name}.{field.name}"
+
+
+def is_sealed(path: FieldPath) -> bool:
+    return UNSEALED.isdisjoint(map(name_of, path.fields))
+
+
+def fill(event: Event, path: FieldPath, *choices: int) -> Event:
+    """Set a field to one of three values, or a list to several."""
+    field = path.last
+    values = {field.TYPE_STRING: PEOPLE, field.TYPE_BYTES: (b"a", b"b", b"c"), field.TYPE_BOOL: (True, False, True)}
+    chosen = [values.get(field.type, (1, 2, 3))[choice] for choice in choices]
+    path.set(event, chosen if field.is_repeated else chosen[0])
+    return event
+
+
+def test_a_recorded_log_keeps_its_root() -> None:
+    """Never record this value again: people hold checkpoints, which a change of the leaves would break."""
+    assert root(read_log(RECORDED)).hex() == "f05abe1c8e173789ec7d615732023bb02df893fad8c2c9d8cc81807ee51e9cc9"
+
+
+@pytest.mark.parametrize("part", ["sequence", "time", *sorted(BODIES)])
+def test_a_change_of_any_sealed_field_changes_the_root(part: str) -> None:
+    first = Event(pair_blocked={"client_id": "ann", "courier_id": "bo"})
+    for path in PATHS:
+        if path.fields[0].name == part and is_sealed(path):
+            assert root([first, fill(Event(), path, 0)]) != root([first, fill(Event(), path, 1)]), path.name
+
+
+def test_leaves_omit_only_what_erasure_or_retention_rewrites() -> None:
+    rewritten = {f"{kind.__name__}.{name}" for kind, names in old_positions._REMOVED_FIELDS.items() for name in names}
+    for kind, groups in texts._TEXTS.items():
+        for path in (path for group in groups for path in group.paths):
+            message = kind.DESCRIPTOR
+            for name in path.split("."):
+                field = message.fields_by_name[name]
+                message = field.message_type
+            rewritten.add(name_of(field))
+    coordinates = {name_of(path.last) for path in PATHS if "itude" in path.last.name}
+    assert (
+        rewritten | coordinates | {"Event.request", "ErasurePostponed.request", "DataAccessed.subject_ids"} == UNSEALED
+    )
+
+
+@given(st.integers(0, 18), st.integers(1, 19))
+def test_dropping_or_moving_an_event_changes_the_root_even_with_new_sequences(at: int, by: int) -> None:
+    events = list(read_log(RECORDED))[:20]
+    before, moved = root(events), events.pop(at)
+    to = (at + by) % 20
+    for changed in (events, [*events[:to], moved, *events[to:]]):
+        for sequence, event in enumerate(changed, 1):
+            event.sequence = sequence
+        assert root(changed) != before
+
+
+@pytest.mark.parametrize("body", sorted(BODIES))
+def test_erasure_and_retention_keep_the_root_whatever_an_event_holds(body: str, size) -> None:
+    paths = [path for path in PATHS if path.fields[0].name in (body, "request", "road_legs")]
+    for seed in range(size(2, 20)):
+        rng, event = random.Random(seed), Event(sequence=9)
+        for path in paths:
+            if not seed or path.last.name in NAMES_PEOPLE or rng.random() < 0.5:
+                fill(event, path, *rng.sample(range(3), 3))
+        getattr(event, body).SetInParent()
+        events = [Event(sequence=2, policy_set={"operator_id": "opening"}), event, copied(event)]
+        before = root(events)
+        for number, person_id in enumerate(rng.sample(PEOPLE, 3)):
+            erased = Erased(person_id, f"erased-{number}", frozenset(PEOPLE))
+            assert root(redacted(one, erased) for one in events) == before
+        old_positions.rewrite_places(event, old_positions.removed)
+        assert root(events) == before
+
+
+def test_nobody_can_guess_a_leaf_without_the_secret() -> None:
+    first, *later = read_log(RECORDED)
+    one, other = LogTree(), LogTree()
+    one.add(first)
+    first.market_opened.secret = b"another secret"
+    other.add(first)
+    for event in later:
+        ours, theirs = one.add(event).leaf, other.add(event).leaf
+        assert all(ours[at : at + 32] not in theirs for at in range(9, len(ours), 32))

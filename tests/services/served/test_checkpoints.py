@@ -1,0 +1,185 @@
+"""A served market's checkpoints extend each other unless its past changes, and receipts prove statements."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import HOUR_US
+from dispatcher.log.conversion import LogConversion
+from dispatcher.log.privacy.retention import apply_retention
+from dispatcher.log.sql import query
+from dispatcher.log.tree import stored
+from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint
+from dispatcher.log.tree.leaves import LogTree
+from dispatcher.log.tree.merkle import ProofError, check_consistency
+from dispatcher.log.tree.receipts import check_receipt
+from dispatcher.log.upgrading import upgrade_log
+from dispatcher.market import queries
+from gig.v1.log_service_pb2 import GetCheckpointRequest, GetReceiptRequest, Receipt
+from gig.v1.pay_service_pb2 import GetStatementRequest
+from gig.v1.policy_pb2 import PrivacyPolicy
+from gig.v1.transparency_service_pb2 import EraseMyDataRequest
+from services.worker.methods import log_service
+from services.worker.privacy import erasures
+from services.worker.recovery.restoring import restore
+from tests.services.served.coop import Coop
+from tests.support.signing import caller
+
+
+class Witness:
+    """Keeps the first key and the newest checkpoint."""
+
+    def __init__(self) -> None:
+        self.key, self.known, self.rewinds = "", Checkpoint("", 0, b""), []
+
+    async def look(self, here: Coop) -> None:
+        """Raise ProofError unless the next checkpoint extends the last. It must also follow from the log alone."""
+        response = await here.olu.call(GetCheckpointRequest(known_size=self.known.size))
+        self.key = self.key or response.verifier_key
+        self.rewinds = [(one.last_sequence, one.lost_events, one.restored) for one in response.rewinds]
+        new, tree = open_checkpoint(response.checkpoint, self.key), LogTree()
+        for event in await here.market.log():
+            tree.add(event)
+        assert tree.signer.checkpoint(tree.size, tree.root) == response.checkpoint
+        if self.known.size:
+            check_consistency(self.known.size, self.known.root, new.size, new.root, response.consistency)
+        self.known = new
+
+
+async def receipt_of(here: Coop, **more: str) -> Receipt:
+    return (await here.olu.call(GetReceiptRequest(worker_id="bo", **more))).receipt
+
+
+async def test_a_receipt_proves_the_lines_of_a_statement_and_nothing_else(coop, monkeypatch) -> None:
+    monkeypatch.setattr(log_service, "PROVED_AT_ONCE", 2)
+    async with coop() as here:
+        await here.tip(await here.serve(end="EXPENSE"))
+        await here.serve()
+        await here.pay("bo")
+        for job_id in ("job-1", ""):
+            statement = await here.olu.call(GetStatementRequest(worker_id="bo", job_id=job_id))
+            receipt = await receipt_of(here, job_id=job_id)
+            assert [(one.time_us, one.job_id, one.kind, one.minor_units) for one in check_receipt(receipt)[1]] == [
+                (one.time.ToMicroseconds(), one.job_id, one.kind, one.minor_units)
+                for one in (*statement.lines, *statement.transfers)
+            ]
+        monkeypatch.setattr(log_service, "MAX_ENTRIES", 2)
+        with pytest.raises(Exception, match="choose a shorter period"):
+            await receipt_of(here)
+    assert b"shop" not in receipt.SerializeToString()
+    forged = [copied(receipt) for _ in range(5)]
+    forged[0].worker_id = "cy"
+    forged[1].entries[0].pay = receipt.entries[1].pay
+    forged[2].entries[0].leaf = b""
+    forged[3].entries[0].leaf, forged[3].entries[0].inclusion[:] = receipt.entries[1].leaf, receipt.entries[1].inclusion
+    del forged[4].entries[0]
+    for one in forged:
+        with pytest.raises(ProofError):
+            check_receipt(one)
+
+
+@pytest.mark.parametrize(("role", "person_id"), [("client", "shop"), ("courier", "bo")])
+async def test_checkpoints_hold_during_an_erasure_and_when_the_person_returns(
+    coop, monkeypatch, role, person_id
+) -> None:
+    witness, rewrite_log = Witness(), erasures.rewrite_log
+
+    async def watched(*arguments):
+        await here.olu.call(GetStatementRequest(worker_id=person_id))  # the log records it under the pseudonym
+        await witness.look(here)
+        return await rewrite_log(*arguments)
+
+    monkeypatch.setattr(erasures, "rewrite_log", watched)
+    async with coop("payments.on_account = false") as here:
+        await here.serve()
+        await witness.look(here)
+        erase = EraseMyDataRequest(request_id="e", person_id=person_id)
+        assert (await here.market.transparency.EraseMyData(erase, metadata=caller(role, person_id))).pseudonym
+        await here.serve()
+        await witness.look(here)
+        assert check_receipt(await receipt_of(here))[1]
+
+
+async def test_checkpoints_hold_after_retention_and_a_restart(coop, pool) -> None:
+    witness, privacy = Witness(), PrivacyPolicy(coarsen_after={"seconds": 3600}, expire_after={"seconds": 3600})
+    async with coop() as here:
+        await here.serve()
+        await witness.look(here)
+        host, before = here.market.host, await here.market.log()
+        later_us = host.clock.now() + 2 * HOUR_US
+        await apply_retention(pool, host.market_id, privacy, later_us, queries.numbers_by_id(host.market))
+        assert await here.market.log() != before
+    async with coop(market_id=host.market_id) as again:
+        again.jobs = here.jobs
+        await again.serve("other")
+        await witness.look(again)
+
+
+async def test_a_long_log_is_sealed_in_batches_while_callers_are_told_to_wait(coop, monkeypatch) -> None:
+    monkeypatch.setattr(stored, "SEAL_BATCH", 3)
+    async with coop() as here:
+        await here.serve()
+        with monkeypatch.context() as impatient:
+            impatient.setattr(log_service, "WAIT_LIMIT_S", 0)
+            with pytest.raises(Exception, match="not sealed yet"):
+                await here.market.proofs.GetCheckpoint(GetCheckpointRequest(), metadata=caller("courier", "bo"))
+        await asyncio.gather(*(Witness().look(here) for _ in range(3)))
+
+
+async def test_a_changed_amount_breaks_new_receipts_or_else_the_next_checkpoint(coop, pool) -> None:
+    witness = Witness()
+    async with coop() as here:
+        await here.tip(await here.serve())
+        await witness.look(here)
+        market_id, tip = here.market.host.market_id, (await here.market.log())[-1]
+        for leg in tip.tip_added.postings.legs:
+            leg.minor_units //= 2
+        await pool.execute(query("rewrite_event"), market_id, [tip.sequence], [tip.SerializeToString()])
+        with pytest.raises(ProofError, match=f"event {tip.sequence}"):
+            check_receipt(await receipt_of(here))
+        await pool.execute("DELETE FROM tree_leaf WHERE market_id = $1", market_id)
+        with pytest.raises(ProofError, match="not those of the earlier checkpoint"):
+            await witness.look(here)
+        assert not witness.rewinds
+
+
+async def test_a_restore_keeps_the_checkpoints_that_it_reaches_and_explains_later_ones(coop, pool) -> None:
+    early, late = Witness(), Witness()
+    async with coop() as here:
+        for witness in (early, late):
+            await here.serve()
+            await witness.look(here)
+        market_id, kept = f"{here.market.host.market_id}-restored", early.known.size
+        await restore(pool, market_id, (await here.market.log())[:kept])
+    async with coop(market_id=market_id) as here:
+        await early.look(here)
+        with pytest.raises(ProofError, match="now has only"):
+            await late.look(here)
+    assert (early.rewinds, late.rewinds) == ([], [(kept, 0, True)])
+
+
+async def test_a_checkpoint_tells_of_events_that_a_failover_lost(coop) -> None:
+    async with coop() as here:
+        host = here.market.host
+        kept = host.market.sequence
+        host.served.apply_and_append(host.market.resuming(host.clock.now(), secret=b"unused", lost_events=5))
+        [rewind] = (await here.olu.call(GetCheckpointRequest(known_size=kept + 5))).rewinds
+        assert (rewind.last_sequence, rewind.lost_events, rewind.restored) == (kept, 5, False)
+
+
+async def test_an_upgrade_cannot_change_a_sealed_leaf(coop, pool, monkeypatch) -> None:
+    async with coop() as here:
+        await here.serve()
+        await Witness().look(here)
+    store, before = here.market.host.database.store, await here.market.log()
+    await pool.execute("UPDATE market SET needs_conversion = true WHERE market_id = $1", store.market_id)
+    monkeypatch.setattr(LogConversion, "convert", lambda _self, event: event.time.FromSeconds(2 * 10**9) or event)
+    with pytest.raises(WrongState, match="signed checkpoints"):
+        await upgrade_log(store)
+    assert await here.market.log() == before
+    monkeypatch.setattr(LogConversion, "convert", lambda _self, event: event.road_legs.add() and event)
+    assert await upgrade_log(store)
