@@ -148,6 +148,12 @@ async def phases(
     return {row["phase"] - 1: row["spent"] for row in rows}  # 0 in the table: offline
 
 
+async def engaged_metres(pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int) -> int | None:
+    """Return how far a courier drove for jobs between two times, or None if the log records no leg."""
+    metres: int | None = await pool.fetchval(query("engaged_metres"), market_id, courier_id, moment(start_us), moment(end_us))
+    return metres
+
+
 async def opinions(pool: asyncpg.Pool, market_id: str, reviewer_id: str, start_us: int, end_us: int) -> list[Opinion]:
     """Return a reviewer's opinions between two times."""
     rows = await pool.fetch(query("opinions"), market_id, reviewer_id, moment(start_us), moment(end_us))

@@ -46,7 +46,7 @@ class Rows:
     # shift_id -> sequence, courier_id, start and end in Unix seconds
     shifts: dict[int, tuple[int, str, int, int]] = field(default_factory=dict)
     # courier_id, sequence, time, phase
-    phases: list[tuple[str, int, int, int]] = field(default_factory=list)
+    phases: list[tuple[str, int, int, int | None, int]] = field(default_factory=list)
     # (job_id, rater) -> rater_id, rated_id, sequence, body
     ratings: dict[tuple[str, int], tuple[str, str, int, bytes]] = field(default_factory=dict)
     # sequence, person_id, decision_id, kind, job_id
@@ -78,7 +78,9 @@ class Rows:
             self.jobs[job.job_id] = job
             self.entered.setdefault(job.job_id, event.sequence)
             self.clients.add(job.client_id)
-        self.phases += [(courier_id, event.sequence, at_us, phase) for courier_id, phase in phases]
+        for courier_id, phase in phases:
+            metres = event.driven.metres if event.driven.HasField("metres") else None
+            self.phases.append((courier_id, event.sequence, at_us, metres, phase))
         if kind in WITH_POSTINGS:
             self._add_pay(event, getattr(event, kind), at_us)
             self.accounts.add(event, getattr(event, kind))

@@ -16,7 +16,7 @@ from pydantic import BaseModel, ConfigDict, create_model
 
 from dispatcher.core.times import event_micros
 from dispatcher.measures.accumulators import ACCUMULATORS, WEEK_ENDED, StoresPeople, handlers
-from dispatcher.measures.recording import calendar
+from dispatcher.measures.recording import calendar, legs
 from dispatcher.measures.recording.handlers import RECORDING
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
@@ -88,6 +88,8 @@ class Measures:
         records.sequence = event.sequence
         if now_us >= records.next_due_us:
             self._catch_up(now_us)
+        if kind in legs.ESTIMATED or event.HasField("driven"):
+            legs.count_leg(event, kind, records)
         if kind in self._handlers:
             body = getattr(event, kind)
             for handle in self._handlers[kind]:

@@ -33,6 +33,7 @@ from dispatcher.market.state.positions import Phones, PositionDelta
 from dispatcher.market.state.rules import RULES, Context
 from dispatcher.market.state.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.state.zone_queue import queue_place
+from dispatcher.market.travel.driven import mark_legs
 from dispatcher.market.travel.roads import check_roads
 from geo.travel.roads.model import Roads, RouteQuery
 from geo.zones.geojson import zones_from_geojson
@@ -202,6 +203,7 @@ class Market:
                 accounts.book(self.state, context.events)
             else:
                 wages.drop_job_pay(self.state, context.events)
+            mark_legs(self.state, context.events)
             yield context.events
 
     def decide(self, command: Command, now_us: int) -> list[Event]:
@@ -213,6 +215,7 @@ class Market:
         subject = RULES[command.kind](state, command.request, context)
         settlement.settle(state, context, now_us)
         accounts.book(state, context.events)
+        mark_legs(state, context.events, context.live)
         if identity is not None:
             context.attach_idempotency_key(identity, subject)
         return context.events
@@ -269,6 +272,7 @@ class Market:
         deadline_decisions.decide_due(self.state, moved, set_aside, drafts)
         settlement.settle(self.state, drafts, now_us)
         accounts.book(self.state, drafts.events)
+        mark_legs(self.state, drafts.events)
         return drafts.events
 
     def surge_is_due(self, now_us: int) -> bool:

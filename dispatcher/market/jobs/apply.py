@@ -199,7 +199,7 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
     job.stops[FIRST].arrive_time.CopyFrom(occurred_time(body, event.time))
-    _arrive(state, job, state.visits[body.job_id][FIRST], body)
+    _arrive(state, event, job, state.visits[body.job_id][FIRST], body)
 
 
 def job_picked_up(state: MarketState, event: Event) -> None:
@@ -208,7 +208,7 @@ def job_picked_up(state: MarketState, event: Event) -> None:
     end_stop(job, job.stops[FIRST], occurred_time(body, event.time))
     add_waiting(job, body)
     _reorder(state, body)
-    _leave(state, job, state.visits[body.job_id][FIRST], at_us)
+    _leave(state, event, job, state.visits[body.job_id][FIRST], at_us)
     if is_timed(body):
         stop_times.learn_pickup(state, job)
 
@@ -258,22 +258,22 @@ def stop_reported(state: MarketState, event: Event) -> None:
     if visit.rank == LAST:  # if the report ends this stop, the next event records that with the stops that follow
         _reach_last_stop(state, job, at, body)
         stop.arrive_time.CopyFrom(at)
-        move_courier(state, job, visit.point, at_us, at_us)
+        move_courier(state, event, job, visit.point, at_us, at_us)
         return
     if body.step == ARRIVED:
         stop.arrive_time.CopyFrom(at)
-        _arrive(state, job, visit, body)
+        _arrive(state, event, job, visit, body)
         return
     end_stop(job, stop, at, failed=body.step == FAILED)
     stop.nobody_there, stop.reason = body.nobody_there, body.reason
     add_waiting(job, body)
     if stop.HasField("arrive_time"):
-        _leave(state, job, visit, at_us)
+        _leave(state, event, job, visit, at_us)
     elif body.step == FAILED:  # a courier who leaves a stop out may not have gone there
-        move_courier(state, job, state.clocks[job.courier_id].position, at_us, at_us)
+        move_courier(state, event, job, state.clocks[job.courier_id].position, at_us, at_us)
     else:
         _learn_leg(state, job, visit, body)
-        _leave(state, job, visit, at_us)
+        _leave(state, event, job, visit, at_us)
 
 
 def _reorder(state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported) -> None:
@@ -287,15 +287,15 @@ def _learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, step: Reaching
         etas.learn_leg(state, job, visit, occurred_us(step, state.time_us))
 
 
-def _arrive(state: MarketState, job: job_pb.Job, visit: Visit, step: Reaching) -> None:
+def _arrive(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, step: Reaching) -> None:
     _learn_leg(state, job, visit, step)
     at_us = occurred_us(step, state.time_us)
-    move_courier(state, job, visit.point, at_us, at_us)
+    move_courier(state, event, job, visit.point, at_us, at_us)
 
 
-def _leave(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int) -> None:
+def _leave(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, at_us: int) -> None:
     """Let the courier leave a stop that they have ended. Only the second half of the travel model's time remains."""
-    move_courier(state, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
+    move_courier(state, event, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
 
 
 def _reach_last_stop(state: MarketState, job: job_pb.Job, at: Timestamp, step: Reaching) -> None:

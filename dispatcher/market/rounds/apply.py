@@ -11,7 +11,6 @@ from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.rounds.offers import other_offers, with_plan
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.updates import (
-    count_distance_so_far,
     exclude_courier,
     job_to_change,
     note_setback,
@@ -23,7 +22,7 @@ from dispatcher.market.shared.updates import (
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.demand import is_advice
 from dispatcher.market.state.market import ClosedOffer, MarketState
-from dispatcher.market.travel import etas, plans
+from dispatcher.market.travel import driven, etas, plans
 from dispatcher.money.surge import field_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -93,8 +92,11 @@ def offer_answered(state: MarketState, event: Event) -> None:
 
 
 def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
-    # The courier was still at the last known position when the offer was made: its round logged all who had moved.
-    count_distance_so_far(state, courier, micros(offer.make_time))
+    # A round logs all couriers who have moved, so it confirms the others' positions. No other offer does.
+    # Events of earlier versions count as they always have.
+    without_round = offer.intervention_decision_id or offer.reservation_offer_id or offer.HasField("first_accept_time")
+    confirmed_us = 0 if without_round and event.HasField("driven") else micros(offer.make_time)
+    driven.count_leg_so_far(state, event, courier, confirmed_us)
     etas.learn_delays(state, courier, offer)
     for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)

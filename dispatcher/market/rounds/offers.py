@@ -304,6 +304,7 @@ def accept(
 ) -> events_pb.OfferAnswered:
     """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
     answer = drafts.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)).offer_answered
+    drafts.events[-1].driven.SetInParent()  # the courier may turn here, so a leg ends
     # The arrival of a former courier at the pickup says nothing about this one.
     if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
         fill_accepted_times(answer, state, offer, now_us)

@@ -15,6 +15,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import degree_cell
 from dispatcher.market.state.rounds import UNASSIGNED_US, Exclusion, next_exclusion
 from dispatcher.market.travel import etas, plans
+from dispatcher.market.travel.driven import count_leg, count_leg_so_far
 from dispatcher.market.travel.estimates import await_arrival, learn_arrival
 from dispatcher.money.floors import pay_period
 from dispatcher.money.ledger import earned_amount
@@ -163,33 +164,10 @@ def _working_state(state: MarketState, courier: courier_pb.Courier) -> courier_p
     return courier_pb.COURIER_STATE_OFFERED if courier.offer_id else courier_pb.COURIER_STATE_FREE
 
 
-def _count_distance(state: MarketState, courier: courier_pb.Courier, position: Point, at_us: int) -> None:
-    """Add the distance to ``position``, reached at ``at_us``, to the engaged metres if the courier has a job.
-
-    A position from before the last counted one adds nothing.
-    """
-    clock = state.clocks[courier.courier_id]
-    if at_us < clock.position_us:
-        return
-    if courier.job_ids and position != clock.position:
-        clock.add_distance(plans.route_metres(state, courier.courier_id, clock.position, position))
-    clock.position, clock.position_us = position, at_us
-
-
-def count_distance_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
-    """Count the distance to the last known position, before the courier's jobs change.
-
-    ``confirmed_us``: a later time at which the courier was still there.
-    """
-    number, columns = state.courier_index[courier.courier_id], state.columns
-    at_us = max(columns.position_us.item(number), confirmed_us)
-    _count_distance(state, courier, columns.last_point(number), at_us)
-
-
-def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
+def move_courier(state: MarketState, event: Event, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
-    _count_distance(state, courier, position, at_us)
+    count_leg(state, event, courier, position, at_us)
     plans.drop_stops(courier, job.job_id, [stop.stop_id for stop in open_stops(job)])
     plans.update_etas(state, courier, position, leaves_us)
     update_plan_columns(state, courier)
@@ -214,9 +192,9 @@ def remove_from_courier(
     courier = state.couriers[courier_id]
     at_us = occurred_us(body, state.time_us)
     if at is None:
-        count_distance_so_far(state, courier)
+        count_leg_so_far(state, event, courier)
     else:
-        _count_distance(state, courier, at, at_us)
+        count_leg(state, event, courier, at, at_us)
     courier.job_ids.remove(job_id)
     plans.drop_stops(courier, job_id)
     if at is not None and courier.job_ids:

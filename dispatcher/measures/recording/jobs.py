@@ -153,8 +153,6 @@ def job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
     job = records.jobs[body.job_id]
     job.state, job.picked_up_us = "picked_up", occurred_us(body, records.now_us)
     courier = move_to_phase(records, body.courier_id, body.job_id, ON_JOB, job.picked_up_us)
-    records.work.metres[EN_ROUTE] += job.pickup_metres
-    courier.metres += job.pickup_metres
     if not courier.is_hourly:
         courier.time.unpaid_waiting_us += _unpaid_waiting_us(job, body.pay_waiting.minor_units)
 
@@ -172,9 +170,7 @@ def job_completed(body: events_pb.JobCompleted, records: Records) -> None:
     job = records.jobs[body.job_id]
     job.ended_us = occurred_us(body, records.now_us)
     settle_job(records, job, Payment(body.postings))
-    records.work.metres[ON_JOB] += job.metres
     courier = move_to_phase(records, body.courier_id, body.job_id, WAITING, job.ended_us)
-    courier.metres += job.metres
     courier.jobs_done += 1
     if courier.phase == WAITING:
         records.distances.change(courier.number, FREE_AT, *job.dropoff)
@@ -194,8 +190,6 @@ def job_handed_over(body: events_pb.JobHandedOver, records: Records) -> None:
     job = records.jobs[body.job_id]
     settle_job(records, job, Payment(body.postings))
     take_from_courier(records, body.job_id, job, records.now_us)
-    records.work.metres[ON_JOB] += body.distance_metres
-    records.couriers[body.courier_id].metres += body.distance_metres
     job.to_pickup_us += records.now_us - job.picked_up_us
 
 

@@ -67,7 +67,7 @@ def move_job(courier: CourierRecord, job_id: str, phase: int, at_us: int, work: 
     else:
         jobs[job_id] = phase
     if not jobs:
-        courier.lead, courier.phase = "", WAITING
+        courier.lead, courier.phase, courier.last_stop = "", WAITING, None
         if before != WAITING:
             courier.idle_since_us = at_us
         return

@@ -160,6 +160,8 @@ class CourierRecord:
     # The phases of jobs in progress, and the job that is furthest along. Time counts for this job.
     jobs: dict[str, int] = field(default_factory=dict)
     lead: str = ""
+    # The last stop of the jobs in progress, in degrees. Only events that record no legs need it.
+    last_stop: tuple[float, float] | None = None
     shift_start_us: int = 0
     idle_since_us: int = 0
     open_offers: int = 0

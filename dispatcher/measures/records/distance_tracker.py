@@ -151,5 +151,6 @@ def step_metres(start: Floats, end: Floats, planar: bool) -> Floats:
     else:
         east = (east + 180 * E7) % (360 * E7) - 180 * E7
         metres = METRES_PER_UNIT * np.hypot(north, east * np.cos(end[0] * RADIANS_PER_UNIT))
+        metres *= start.any(axis=0) & end.any(axis=0)  # retention leaves (0, 0) in place of a position
     rounded: Floats = np.rint(metres * PARTS_OF_METRE) / PARTS_OF_METRE
     return rounded

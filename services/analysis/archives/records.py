@@ -83,6 +83,8 @@ class Trip:
     dropoff: Position | None = None
     # The platform's name for the city or region. Empty if the file has none.
     city: str = ""
+    # The length by which the trip was priced, if ``metres`` is its part of a route that trips can share.
+    priced_metres: float | None = None
 
     @property
     def times(self) -> list[int]:

@@ -69,8 +69,9 @@ class PayService:
         paid_jobs = list(dict.fromkeys(line.job_id for line in lines if line.job_id))
         jobs = await self._parts_of_jobs(worker, since, until, paid_jobs)
         phases = await lookups.phases(pool, market_id, worker, since, until) if until > since else {}
+        metres = await lookups.engaged_metres(pool, market_id, worker, since, until + 1 if end is None else end)
         return WorkRecords(
-            lines, jobs, phases, await lookups.opinions(pool, market_id, worker, since, until), transfers
+            lines, jobs, phases, await lookups.opinions(pool, market_id, worker, since, until), transfers, metres
         )
 
     async def _parts_of_jobs(self, courier_id: str, since_us: int, until_us: int, paid: list[str]) -> list[job_pb.Job]:

@@ -41,6 +41,7 @@ class WorkRecords:
     phases: dict[int, timedelta]
     opinions: Sequence[Opinion]
     transfers: Sequence[PayLine] = ()
+    engaged_metres: int | None = None
 
 
 def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse:
@@ -61,6 +62,7 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
         total=_money(total, currency),
         jobs=len(work.jobs),
         tasks=_tasks(work),
+        engaged_metres=work.engaged_metres,
         tips=_money(tips, currency),
         expenses=_money(expenses, currency),
         per_online_hour=_money(_hourly(earned, spent[WAITING] + engaged), currency),

@@ -49,6 +49,7 @@ BODY_FIELDS: Fields = {
     "offer_answered": _fields("offer_id", "courier_id", "job_ids", "outcome"),
     "courier_arrived": STEP,
     "job_picked_up": STEP,
+    "stop_reported": STEP,
     "job_released": STEP,
     "job_handed_over": STEP | PAYMENT | _fields("distance_metres"),
     "job_completed": STEP | PAYMENT,
@@ -66,7 +67,7 @@ BODY_FIELDS: Fields = {
 # The platform's leg of these events is its commission on the courier's job.
 JOB_ENDS = ("job_completed", "job_failed", "job_cancelled")
 PLATFORM = types_pb.ACCOUNT_PLATFORM
-EVENT_FIELDS = _fields("sequence", "time") | BODY_FIELDS
+EVENT_FIELDS = _fields("sequence", "time", "driven") | BODY_FIELDS
 
 
 def own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event | None:
@@ -79,6 +80,8 @@ def own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event | None:
     if not _keep_own(kind, body, courier_id):
         return None
     _keep_fields(own, EVENT_FIELDS)
+    if own.HasField("driven") and not body.courier_id:  # the leg of another courier
+        own.ClearField("driven")
     return own
 
 

@@ -18,7 +18,13 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
 from gig.v1.job_pb2 import STOP_PURPOSE_PICKUP as PICKUP
 from gig.v1.job_service_pb2 import CancelJobRequest
-from tests.support.kit import Bench, LatLng
+from tests.support.kit import Bench, LatLng, intervention, place_at
+from tests.support.market.operations import AGREED, BY, assign, to
+from dispatcher.measures.report import reading_of
+from dispatcher.core.messages import copied
+from dispatcher.core.commands import SeenAt
+from types import SimpleNamespace
+from dispatcher.log.privacy.old_positions import removed, rewrite_places
 
 KITCHEN, WEST, EAST, FAR_EAST = (40.75, -73.995), (40.75, -73.99), (40.75, -73.97), (40.75, -73.95)
 SPOTS = st.tuples(st.integers(0, 20), st.integers(0, 20)).map(
@@ -26,6 +32,12 @@ SPOTS = st.tuples(st.integers(0, 20), st.integers(0, 20)).map(
 )
 
 CHOICES = st.integers(0, 7)
+
+
+def driven(log) -> tuple[float, float]:
+    """Return the metres without and with a load, as the measures count them."""
+    _, empty, _, loaded = reading_of(log).records.work.metres
+    return empty, loaded
 
 
 class Driving:
@@ -88,6 +100,7 @@ class Driving:
             self.reach_next_stop()
         self.bench.wait(15 * 86_400)
         (settled,) = [event.period_settled for event in self.bench.log if event.HasField("period_settled")]
+        assert sum(driven(self.bench.log)) == settled.engaged_metres
         return settled.engaged_metres
 
 
@@ -206,4 +219,51 @@ def test_jobs_accepted_in_an_earlier_version_count_the_way_from_the_last_known_p
     saved.clocks[0].ClearField("counted_position")
     saved.clocks[0].ClearField("counted_position_time")
     driving.bench.market = Market.restore(saved)
+    for event in driving.bench.log:
+        event.driven.ClearField("metres")
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
+
+
+def test_a_job_from_an_operator_does_not_lead_back_to_an_old_position() -> None:
+    driving = Driving(WEST)
+    driving.take("first", EAST, FAR_EAST)
+    driving.reach_next_stop()
+    driving.bench.place(client_id="cy", pickup=FAR_EAST, dropoff=EAST)
+    assign(driving.bench, mode=AGREED)
+    assert driving.finish() == pytest.approx(driving.metres, abs=5)
+
+
+def test_the_drive_to_a_cancelled_job_counts_up_to_the_position_of_the_phone() -> None:
+    driving = Driving(WEST)
+    driving.take("job", EAST, FAR_EAST)
+    driving.drive(EAST, 0.5)
+    phones = SimpleNamespace(seen=lambda _: SeenAt(*driving.at, driving.bench.now))
+    driving.bench.do(Command(CancelJobRequest(job_id="job", client_id="ann"), live=phones))
+    assert driving.finish() == pytest.approx(driving.metres, abs=5)
+    assert Market.replay(driving.bench.log).snapshot() == driving.bench.market.snapshot()
+
+
+def test_a_load_that_is_handed_over_travels_once_and_the_drive_to_it_is_empty() -> None:
+    bench = Bench()
+    bench.online(at=WEST)
+    bench.online("cy", FAR_EAST)
+    bench.place(pickup=WEST, dropoff=FAR_EAST)
+    assign(bench, mode=AGREED)
+    bench.progress("PICKED_UP")
+    trip = bench.job().trip_distance_metres
+    bench.do(intervention("hand_over_job", "job", assignment=to("cy", AGREED), handover_place=place_at(EAST), **BY))
+    bench.progress("COMPLETED", courier_id="cy", stop=1)
+    bench.progress("COMPLETED", courier_id="cy")
+    assert driven(bench.log) == pytest.approx((trip / 2, trip), abs=5)
+
+
+def test_the_distance_outlasts_the_positions_on_the_log() -> None:
+    driving = Driving(WEST)
+    driving.take("job", EAST, FAR_EAST)
+    driving.reach_next_stop()
+    driving.reach_next_stop()
+    log = list(map(copied, driving.bench.log))
+    for event in log:
+        rewrite_places(event, removed)
+    (clock,) = Market.replay(log).snapshot().clocks
+    assert clock.engaged_metres == sum(driven(log)) == pytest.approx(driving.metres, abs=5)

@@ -33,8 +33,8 @@ def empty_share(all_metres: float, loaded_metres: float) -> float | None:
     metrics=(
         counter(
             "gig_courier_distance_metres",
-            "Distance driven while waiting for jobs (P1: straight lines between positions), en route to pickup (P2: as"
-            " stated in the offer) and on job (P3: as stated in the offer)",
+            "Distance driven while waiting for jobs (P1: straight lines between positions), en route to pickup (P2) and"
+            " on job (P3). P2 and P3 follow the courier from stop to stop, and count each leg once",
             lambda reading: split(metres(reading)),
             {"loaded": "true, false", "phase": "P1, P2, P3"},
         ),

@@ -258,7 +258,7 @@ def _trips(work: ComparedWork, schedule: Schedule, notes: Counter[Note]) -> list
         terms = TripTerms(
             row.per_mile_thousandths, row.per_minute_thousandths, row.utilisation_basis_points, row.minimum
         )
-        done = Work(partial(floors.job_due, row), [(start, end)], [(end, trip.metres or 0)])
+        done = Work(partial(floors.job_due, row), [(start, end)], [(end, trip.priced_metres or trip.metres or 0)])
         claims.append(Claim(Floor.TRIP, start, end, {terms: done}, index))
     return claims
 
@@ -324,7 +324,7 @@ def _by_trip(
 
 def _sharing(trips: list[Trip]) -> int:
     """Return the number of trips that are picked up before an earlier one is dropped off."""
-    aboard = sorted((trip.pickup_us, end_of(trip)) for trip in trips if trip.pickup_us and trip.metres)
+    aboard = sorted((trip.pickup_us, end_of(trip)) for trip in trips if trip.pickup_us and trip.metres and not trip.priced_metres)
     ends = accumulate((end for _, end in aboard), max)
     return sum(pickup < end for (pickup, _), end in zip(aboard[1:], ends, strict=False))
 

@@ -24,7 +24,7 @@ from dispatcher.log.conversion import convert_stops
 from dispatcher.market.job_model.loads import part_of_courier
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
 from dispatcher.measures.measures import Measures
-from dispatcher.measures.records.couriers import WAITING, CourierRecord
+from dispatcher.measures.records.couriers import EN_ROUTE, ON_JOB, WAITING, CourierRecord
 from dispatcher.measures.records.jobs import PAY_LINES, LiveJob
 from dispatcher.measures.records.records import Records
 from geo.units import E7
@@ -119,7 +119,7 @@ class Replay:
     def finish(self) -> Records:
         """Return what the courier's measures need, without ids and positions."""
         self.bring_to(self.records.now_us)
-        couriers = {} if self.courier is None else {ANONYMOUS: replace(self.courier, jobs={}, lead="")}
+        couriers = {} if self.courier is None else {ANONYMOUS: replace(self.courier, jobs={}, lead="", last_stop=None)}
         return Records(
             now_us=self.records.now_us, policy=self.records.policy, couriers=couriers, money=self.records.money
         )
@@ -188,6 +188,7 @@ class History:
         self._open: dict[str, Trip] = {}
         self._offers: defaultdict[int, Counter[int]] = defaultdict(Counter)
         self._lockouts = Lockouts()
+        self._counted_metres = list(replay.records.work.metres)
 
     def add(self, event: events_pb.Event) -> None:
         """Update the records with an event."""
@@ -204,6 +205,7 @@ class History:
                 self._enter(State.OFFLINE, max(at_us, courier.moved_us))
             if kind == "period_settled":  # the top-up is for the work before it
                 at_us = courier.moved_us
+        self._add_leg(getattr(body, "job_id", ""))
         self._add_step(kind, body, at_us)
         if hasattr(body, "postings"):
             self._add_payments(body.postings, at_us)
@@ -254,6 +256,16 @@ class History:
             self._records.periods.append(Period(self._state, self._since_us, at_us))
         self._state, self._since_us = state, max(at_us, self._since_us)
 
+    def _add_leg(self, job_id: str) -> None:
+        """Give the leg that the measures have just counted to one open trip: that of the job, or else the oldest."""
+        before, self._counted_metres = self._counted_metres, list(self._replay.records.work.metres)
+        job_id = job_id if job_id in self._open else next(iter(self._open), "")
+        if trip := self._open.get(job_id):
+            empty, loaded = (self._counted_metres[phase] - before[phase] for phase in (EN_ROUTE, ON_JOB))
+            self._open[job_id] = replace(
+                trip, to_pickup_metres=(trip.to_pickup_metres or 0) + empty, metres=(trip.metres or 0) + loaded
+            )
+
     def _add_step(self, kind: str, body: Any, at_us: int) -> None:
         match kind:
             case "offer_made":
@@ -263,7 +275,7 @@ class History:
                 for job_id in body.job_ids if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else ():
                     job = self._replay.records.jobs[job_id]
                     is_delivery = job.kind == types_pb.JOB_KIND_DELIVERY
-                    trip = Trip(Outcome.OTHER, is_delivery, job.offered_us, at_us, to_pickup_metres=job.pickup_metres)
+                    trip = Trip(Outcome.OTHER, is_delivery, job.offered_us, at_us, to_pickup_metres=0)
                     self._open[job_id] = replace(trip, pickup_us=at_us) if job.picked_up_us else trip
             case "courier_arrived":
                 self._open[body.job_id] = replace(self._open[body.job_id], arrive_us=at_us)
@@ -286,17 +298,16 @@ class History:
             self._open.pop(job_id),
             outcome=Outcome.COMPLETED,
             dropoff_us=at_us,
-            metres=job.trip_distance_metres,
+            priced_metres=job.trip_distance_metres,
             pickup=self._position(job.stops[0].place.position),
             dropoff=self._position(job.stops[-1].place.position),
         )
         self._records.trips.append(trip)
 
     def _end(self, job_id: str, outcome: Outcome) -> None:
-        """End a job early. How far the courier drove for it is only known if they reached the pickup."""
+        """End a job early."""
         if (trip := self._open.pop(job_id, None)) is not None:
-            driven = None if trip.arrive_us is None else trip.to_pickup_metres
-            self._records.trips.append(replace(trip, outcome=outcome, to_pickup_metres=driven))
+            self._records.trips.append(replace(trip, outcome=outcome))
 
     def _position(self, position: types_pb.Position) -> Position | None:
         if self._replay.records.policy.planar:

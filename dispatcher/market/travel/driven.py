@@ -1,0 +1,65 @@
+"""The distance that a courier drives for jobs: from stop to stop, each leg once, however many jobs share it.
+
+A decision marks the events that end a leg. The market measures the leg when it first applies such an event, and writes
+it into ``Event.driven``. Floors, statements and measures read it there, so it outlasts the positions on the log.
+"""
+
+from __future__ import annotations
+
+from dispatcher.core.commands import Live
+from dispatcher.core.times import micros, occurred_us
+from dispatcher.market.job_model.stops import HANDOVER, PICKUP
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.plans import route_metres
+from geo.units import Point
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+
+Event = events_pb.Event
+_EARLY_ENDS = frozenset({"job_cancelled", "job_released", "job_failed"})
+_LEG_ENDS = _EARLY_ENDS | {"courier_arrived", "job_picked_up", "stop_reported", "job_completed", "job_handed_over"}
+
+
+def mark_legs(state: MarketState, events: list[Event], live: Live | None = None) -> None:
+    """Mark the drafted steps that end a leg.
+
+    If a courier's only job ends early, no stop follows. That leg ends at the phone's position, which the log lacks.
+    """
+    steps = [(event, kind) for event in events if (kind := event.WhichOneof("body")) in _LEG_ENDS]
+    for event, kind in steps:
+        event.driven.SetInParent()
+        body = getattr(event, kind)
+        ends_early = len(steps) == 1 and kind in _EARLY_ENDS and not event.job_failed.returned
+        if ends_early and live and body.courier_id in state.couriers and (seen := live.seen(body.courier_id)):
+            courier, since_us = state.couriers[body.courier_id], state.clocks[body.courier_id].position_us
+            if courier.job_ids[:] == [body.job_id] and since_us < seen.time_us <= occurred_us(body, micros(event.time)):
+                _measure(state, courier, (seen.latitude, seen.longitude), event.driven)
+
+
+def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end: Point, at_us: int) -> None:
+    """Count the leg to ``end``, reached at ``at_us``. A position from before the last counted one adds nothing."""
+    clock = state.clocks[courier.courier_id]
+    if at_us < clock.position_us:
+        end, at_us = clock.position, clock.position_us
+    # An event of an earlier version has no leg, and must stay as it is.
+    leg = event.driven if event.HasField("driven") else events_pb.DrivenLeg()
+    if courier.job_ids and not leg.HasField("metres"):
+        _measure(state, courier, end, leg)
+    clock.add_distance(leg.metres)
+    clock.position, clock.position_us = end, at_us
+
+
+def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
+    """Count the leg to the last position on the log, before the courier's jobs change.
+
+    ``confirmed_us``: a later time at which the courier was still there.
+    """
+    number, columns = state.courier_index[courier.courier_id], state.columns
+    count_leg(state, event, courier, columns.last_point(number), max(columns.position_us.item(number), confirmed_us))
+
+
+def _measure(state: MarketState, courier: courier_pb.Courier, end: Point, leg: events_pb.DrivenLeg) -> None:
+    leg.metres = route_metres(state, courier.courier_id, state.clocks[courier.courier_id].position, end)
+    if leg.metres and courier.state == courier_pb.COURIER_STATE_WITH_JOB:
+        to_collect = {stop.job_id for stop in courier.plan if stop.purpose in (PICKUP, HANDOVER)}
+        leg.loaded = not to_collect.issuperset(courier.job_ids)

@@ -1,0 +1,47 @@
+"""Add up the legs that couriers drive for jobs, as the market has written them on the log."""
+
+from __future__ import annotations
+
+from math import dist
+
+from dispatcher.measures.records.couriers import EN_ROUTE, ON_JOB, CourierRecord
+from dispatcher.measures.records.records import Records
+from geo.travel.models import one_great_circle_m
+from gig.v1 import events_pb2 as events_pb
+
+ESTIMATED = frozenset({"courier_arrived", "job_picked_up", "job_completed", "job_handed_over"})
+# A round trip, or a job with many stops, says little about the roads between two places.
+MOST_CIRCUITY = 1.5
+
+
+def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
+    """Count the leg that ends with an event. Call this before the event changes the courier's phase."""
+    courier = records.couriers.get(getattr(getattr(event, kind), "courier_id", ""))
+    if courier is None:
+        return
+    if event.HasField("driven"):
+        metres, is_loaded = event.driven.metres, event.driven.loaded
+    else:
+        metres, is_loaded = _estimated_metres(event, kind, courier, records), courier.phase == ON_JOB
+    records.work.metres[ON_JOB if is_loaded else EN_ROUTE] += metres
+    courier.metres += metres
+
+
+def _estimated_metres(event: events_pb.Event, kind: str, courier: CourierRecord, records: Records) -> int:
+    """Return the leg of an event from an earlier version, which did not record it.
+
+    It is as long as its offer stated. After a stop of another job it is the straight line from there, with the circuity
+    of the job's own trip, as long as the log has these places.
+    """
+    if kind == "job_handed_over":
+        return event.job_handed_over.distance_metres
+    job = records.jobs[getattr(event, kind).job_id]
+    end, stated = (job.dropoff, job.metres) if kind == "job_completed" else (job.pickup, job.pickup_metres)
+    start, courier.last_stop, job.pickup_metres = courier.last_stop, end, 0
+    if start is None or (0, 0) in (start, job.pickup, end) or (kind == "job_completed" and start == job.pickup):
+        return stated
+    leg_m, trip_m = (
+        dist(here, there) if records.policy.planar else one_great_circle_m(*here, *there)
+        for here, there in ((start, end), (job.pickup, job.dropoff))
+    )
+    return round(leg_m * min(max(job.metres / max(trip_m, 1), 1), MOST_CIRCUITY))
