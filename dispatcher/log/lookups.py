@@ -150,7 +150,9 @@ async def phases(
 
 async def engaged_metres(pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int) -> int | None:
     """Return how far a courier drove for jobs between two times, or None if the log records no leg."""
-    metres: int | None = await pool.fetchval(query("engaged_metres"), market_id, courier_id, moment(start_us), moment(end_us))
+    metres: int | None = await pool.fetchval(
+        query("engaged_metres"), market_id, courier_id, moment(start_us), moment(end_us)
+    )
     return metres
 
 

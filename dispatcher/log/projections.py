@@ -45,7 +45,7 @@ class Rows:
     accounts: Entries = field(default_factory=Entries)
     # shift_id -> sequence, courier_id, start and end in Unix seconds
     shifts: dict[int, tuple[int, str, int, int]] = field(default_factory=dict)
-    # courier_id, sequence, time, phase
+    # courier_id, sequence, time, metres of the leg that ends, phase
     phases: list[tuple[str, int, int, int | None, int]] = field(default_factory=list)
     # (job_id, rater) -> rater_id, rated_id, sequence, body
     ratings: dict[tuple[str, int], tuple[str, str, int, bytes]] = field(default_factory=dict)

@@ -29,7 +29,7 @@ from services.reports.evidence import Evidence, Person, Stretch
 WEEKLY_HOURS = (10, 20, 35)
 REGULAR_WEEKS = 4
 GOOD_STARS = 4.5
-UNPAID_CAUSES = ("waiting_for_work", "waiting_at_pickup", "cancelled")
+UNPAID_CAUSES = ("waiting_for_work", "driving_to_pickup", "waiting_at_pickup", "cancelled")
 
 People = Sequence[Person]
 

@@ -164,7 +164,9 @@ def _working_state(state: MarketState, courier: courier_pb.Courier) -> courier_p
     return courier_pb.COURIER_STATE_OFFERED if courier.offer_id else courier_pb.COURIER_STATE_FREE
 
 
-def move_courier(state: MarketState, event: Event, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
+def move_courier(
+    state: MarketState, event: Event, job: job_pb.Job, position: Point, at_us: int, leaves_us: int
+) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
     count_leg(state, event, courier, position, at_us)

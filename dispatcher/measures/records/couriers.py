@@ -115,6 +115,7 @@ class TimeSpent:
         """Return the seconds online that no pay line covers, by cause."""
         return {
             "waiting_for_work": (self.phases_us[WAITING] - self.waged_waiting_us) / SECOND,
+            "driving_to_pickup": (self.phases_us[EN_ROUTE] - self.waged_driving_us - self.unpaid_driving_us) / SECOND,
             "waiting_at_pickup": self.unpaid_waiting_us / SECOND,
             "cancelled": self.unpaid_driving_us / SECOND,
         }

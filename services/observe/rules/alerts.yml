@@ -45,8 +45,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.market }}: {{ $value | humanizePercentage }} of couriers' online time is unpaid"
-          people: "Couriers wait for jobs or at pickups without pay."
-          action: "See gig_unpaid_time_seconds_total by cause. There may be too many couriers, slow pickups or many cancelled jobs."
+          people: "Couriers wait for jobs, drive to pickups or wait there without pay."
+          action: "See gig_unpaid_time_seconds_total by cause. There may be too many couriers, far or slow pickups or many cancelled jobs."
           page: *page
       - alert: DecliningPunished
         expr: gig_decline_penalty_seconds > 300

@@ -145,6 +145,7 @@ OFFER_OUTCOMES = complete(
 UNPAID = complete(
     {
         "waiting_for_work": N_("waiting for jobs"),
+        "driving_to_pickup": N_("driving to pickups"),
         "waiting_at_pickup": N_("waiting at pickups"),
         "cancelled": N_("driving to jobs that ended without pay"),
     },

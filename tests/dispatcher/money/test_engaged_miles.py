@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core.commands import Command
+from dispatcher.core.commands import Command, SeenAt
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND
+from dispatcher.log.privacy.old_positions import removed, rewrite_places
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import SimulatedPositions
 from dispatcher.market.job_model.stops import stop_of
+from dispatcher.measures.report import reading_of
 from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
@@ -20,11 +25,6 @@ from gig.v1.job_pb2 import STOP_PURPOSE_PICKUP as PICKUP
 from gig.v1.job_service_pb2 import CancelJobRequest
 from tests.support.kit import Bench, LatLng, intervention, place_at
 from tests.support.market.operations import AGREED, BY, assign, to
-from dispatcher.measures.report import reading_of
-from dispatcher.core.messages import copied
-from dispatcher.core.commands import SeenAt
-from types import SimpleNamespace
-from dispatcher.log.privacy.old_positions import removed, rewrite_places
 
 KITCHEN, WEST, EAST, FAR_EAST = (40.75, -73.995), (40.75, -73.99), (40.75, -73.97), (40.75, -73.95)
 SPOTS = st.tuples(st.integers(0, 20), st.integers(0, 20)).map(

@@ -86,11 +86,8 @@ def unpaid_quantiles(population: Population) -> tuple[float, ...]:
     if not population.meets_min_group_size(population.online_h > 0):
         return ()
     worked = population.online_us > 0
-    times = [courier.time for courier in population.couriers]
-    unpaid_us = [
-        time.phases_us[0] - time.waged_waiting_us + time.unpaid_waiting_us + time.unpaid_driving_us for time in times
-    ]
-    shares = np.array(unpaid_us, np.int64)[worked] / population.online_us[worked]
+    unpaid_s = np.array([sum(courier.time.unpaid_s().values()) for courier in population.couriers])
+    shares = unpaid_s[worked] * SECOND / population.online_us[worked]
     return tuple(np.quantile(shares, QUANTILES).tolist())
 
 
@@ -104,14 +101,15 @@ def _courier_unpaid(courier: CourierRecord, _records: Records) -> Values:
     family=Family.MONETISATION,
     name="Unpaid share of time",
     unit="ratio",
-    formula="(waiting for jobs + unpaid waiting at pickups + driving to pickups of jobs without pay) / online time",
+    formula="(waiting for jobs + driving to pickups + unpaid waiting at pickups) / online time",
     source="Hara et al., A Data-Driven Analysis of Workers' Earnings on Amazon Mechanical Turk, CHI 2018",
     metrics=(
         counter(
             "gig_unpaid_time_seconds",
-            "Online time that no pay line covers: waiting for jobs, waiting at pickups, driving for jobs without pay",
+            "Online time that no pay line covers: waiting for jobs, driving to pickups, waiting there, and driving to"
+            " jobs that ended without pay",
             lambda reading: each(reading.time.unpaid_s()),
-            {"cause": "waiting_for_work, waiting_at_pickup, cancelled"},
+            {"cause": "waiting_for_work, driving_to_pickup, waiting_at_pickup, cancelled"},
         ),
         gauge(
             "gig_courier_unpaid_share",
@@ -125,6 +123,9 @@ def _courier_unpaid(courier: CourierRecord, _records: Records) -> Values:
 )
 def unpaid_time(reading: Reading) -> Value:
     """The share of online time that no pay line covers.
+
+    A tariff pays from the pickup on, so the drive there is unpaid. An hourly wage covers all time. Top-ups and
+    cancellation fees raise earnings, but cover no particular time.
 
     `all` is the share of all couriers together. `p10`, `p50` and `p90` are quantiles over couriers.
     """

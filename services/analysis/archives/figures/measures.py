@@ -209,10 +209,10 @@ def _time(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
     else:
         yield online.exact("courier_time", whole.online_us / SECOND, {**phases, "P2w": None})
         yield online.exact("utilisation", utilisation(whole))
-    least = _declared_values("unpaid_time", courier)["all"]
-    # No archive says which part of the time before a pickup was paid. At worst, none was.
-    courier.time.unpaid_driving_us = whole.en_route_us
     most = _declared_values("unpaid_time", courier)["all"]
+    # No archive says which part of the time before a pickup was paid. At best, all was.
+    courier.time.waged_driving_us = whole.en_route_us
+    least = _declared_values("unpaid_time", courier)["all"]
     yield _bounded(online.exact("unpaid_time", least), least, most, Gap.PAY_BEFORE_PICKUP)
 
 

@@ -324,7 +324,9 @@ def _by_trip(
 
 def _sharing(trips: list[Trip]) -> int:
     """Return the number of trips that are picked up before an earlier one is dropped off."""
-    aboard = sorted((trip.pickup_us, end_of(trip)) for trip in trips if trip.pickup_us and trip.metres and not trip.priced_metres)
+    aboard = sorted(
+        (trip.pickup_us, end_of(trip)) for trip in trips if trip.pickup_us and trip.metres and not trip.priced_metres
+    )
     ends = accumulate((end for _, end in aboard), max)
     return sum(pickup < end for (pickup, _), end in zip(aboard[1:], ends, strict=False))
 

@@ -10,7 +10,7 @@ import pytest
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time, unpaid_time, utilisation
-from tests.dispatcher.measures.recomputed import ON_JOB, WAITING, Day
+from tests.dispatcher.measures.recomputed import EN_ROUTE, ON_JOB, WAITING, Day
 from tests.sizes import Size
 
 
@@ -35,5 +35,5 @@ def test_utilisation_by_hour_covers_every_full_hour(day: Day, reading: Reading, 
 
 def test_unpaid_time_is_waiting_and_what_no_pay_line_covers(day: Day, reading: Reading) -> None:
     phases = np.sum(list(day.phases().values()), axis=0)
-    unpaid = phases[WAITING] + sum(day.unpaid_before_pickup())
+    unpaid = phases[WAITING] + phases[EN_ROUTE] + day.unpaid_before_pickup()[0]
     assert unpaid_time(reading)["all"] == pytest.approx(unpaid / phases.sum())

@@ -20,11 +20,12 @@ def distance_m(start: tuple[float, float], end: tuple[float, float]) -> float:
 def test_kilometres_with_and_without_a_job(day: Day, reading: Reading) -> None:
     logged: dict[int, np.ndarray] = {}
     at: dict[int, tuple[float, float] | None] = {}
-    numbers, busy, to_pickup = {}, set(), {}
+    numbers, busy = {}, set()
     driven = defaultdict(float)
     for event in day.log:
         kind = event.WhichOneof("body")
         body = getattr(event, kind)
+        driven["on job" if event.driven.loaded else "en route"] += event.driven.metres
         if kind == "courier_online":
             numbers[body.courier_id] = number = body.courier_number
             logged[number] = np.array([body.latitude_e7, body.longitude_e7])
@@ -38,16 +39,11 @@ def test_kilometres_with_and_without_a_job(day: Day, reading: Reading) -> None:
                     if at[number] is not None:
                         driven["waiting"] += distance_m(at[number], here)
                     at[number] = here
-        elif kind == "offer_made":
-            to_pickup[body.offer.jobs[0].job_id] = body.offer.pickup_distance_metres
         elif kind == "offer_answered" and body.outcome == ACCEPTED:
             busy.add(numbers[body.courier_id])
             at[numbers[body.courier_id]] = None
-        elif kind == "job_picked_up":
-            driven["en route"] += to_pickup[body.job_id]
         elif kind == "job_completed":
             number, job = numbers[body.courier_id], day.jobs[body.job_id]
-            driven["on job"] += job.trip_distance_metres
             busy.discard(number)
             at[number] = (job.stops[-1].place.position.latitude, job.stops[-1].place.position.longitude)
         elif kind in ("job_released", "job_cancelled", "job_failed") and body.courier_id in numbers:
