@@ -102,6 +102,7 @@ def _write(run: Run, files: Mapping[str, bytes]) -> None:
 
 
 def _outcome(run: Run, record: Record, replay: TraceReplay) -> dict[str, Any]:
+    money = record.measures.records.money
     return {
         "digest": run.digest,
         "policy": run.label,
@@ -110,6 +111,9 @@ def _outcome(run: Run, record: Record, replay: TraceReplay) -> dict[str, Any]:
         "events": record.events,
         "currency": replay.policy.currency_code,
         "service": record.service(),
+        "completed": record.states["completed"],
+        "fares_minor": money.all_fares(),
+        "margin_minor": money.all_fares() - money.taxes.total() - money.pay_without_tips(),
         "refused": replay.refused,
         "measures": measured(record.reading()),
     }

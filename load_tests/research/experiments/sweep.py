@@ -1,4 +1,4 @@
-"""`gig sweep`: vary a policy's parameters, and compare clients' waits and couriers' earnings.
+"""`gig sweep`: vary a policy's parameters, and compare the results for clients, couriers and the platform.
 
 The values come from a grid or from an optimiser.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from operator import le
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -43,14 +44,19 @@ if TYPE_CHECKING:
     import optuna
 
 LEAD = (
-    "Clients' mean wait for the pickup and couriers' mean earnings per hour online, for each setting. A setting is"
-    " efficient if no other one is better in one of the two and at least as good in the other."
+    "For each setting: clients' mean wait for the pickup and what they pay for each completed job, couriers' mean"
+    " earnings per hour online, and the platform's margin: all fares less tax, pay, wages and top-ups. A setting is"
+    " efficient if no other one is better in one of the four and at least as good in the others."
 )
 WAIT = "wait_mean_s"
+# The results that decide whether a setting is efficient: 1 if less is better, -1 if more is.
+OBJECTIVES = {WAIT: 1, "hourly": -1, "fare_per_job": 1, "platform_margin": -1}
 # The results of a setting, and their headings.
 RESULTS = {
     WAIT: "mean wait, s",
     "hourly": "earnings per hour",
+    "fare_per_job": "fare per job",
+    "platform_margin": "platform's margin",
     "service_rate": "service rate",
     "not_ordered_share": "did not order",
     "online_hours": "hours online",
@@ -125,6 +131,9 @@ def _row(point: dict[str, Any], runs: Sequence[Run]) -> dict[str, Any]:
     minor = mean_of_known([_hourly_minor(run) for run in runs])
     named = {path: str(value) for path, value in point.items()}
     unit = minor_units_in(outcomes[0]["currency"])
+    fares = [one["fares_minor"] / one["completed"] / unit if one["completed"] else None for one in outcomes]
+    means["fare_per_job"] = mean_of_known(fares)
+    means["platform_margin"] = mean_of_known([outcome["margin_minor"] / unit for outcome in outcomes])
     return {"label": label_of(point), **named, **means, "hourly": None if minor is None else minor / unit}
 
 
@@ -144,7 +153,7 @@ def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
     optuna.logging.set_verbosity(optuna.logging.WARNING)
     generation = min(20, max(sweep.trials // 3, 4))
     sampler = optuna.samplers.NSGAIISampler(population_size=generation, seed=1)
-    study = optuna.create_study(directions=["minimize", "maximize"], sampler=sampler)
+    study = optuna.create_study(directions=["minimize"] * len(OBJECTIVES), sampler=sampler)
     rows: dict[str, dict[str, Any]] = {}
     tried = 0
     while tried < sweep.trials:
@@ -155,11 +164,8 @@ def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
             part = _part(report, tried, len(trials), sweep.trials)
             rows |= {row["label"]: row for row in _run_points(sweep, list(new.values()), out, workers, part)}
         for trial, point in zip(trials, points, strict=True):
-            row = rows[label_of(point)]
-            known = row[WAIT] is not None and row["hourly"] is not None
-            study.tell(
-                trial, [row[WAIT], row["hourly"]] if known else None, None if known else optuna.trial.TrialState.FAIL
-            )
+            costs = _costs(rows[label_of(point)])
+            study.tell(trial, costs, None if costs else optuna.trial.TrialState.FAIL)
         tried += len(trials)
         report(tried / sweep.trials, f"{tried} of {sweep.trials} settings done")
     return list(rows.values())
@@ -183,25 +189,19 @@ def _suggest(trial: optuna.Trial, parameter: Parameter) -> Any:
     return parameter.value_of(trial.suggest_float(parameter.path, low, high))
 
 
-def efficient(rows: Sequence[dict[str, Any]]) -> list[bool]:
-    """Return which points are Pareto efficient.
+def _costs(row: dict[str, Any]) -> list[float] | None:
+    """Return the objectives of a point so that less is better, or None if one is unknown."""
+    if any(row[name] is None for name in OBJECTIVES):
+        return None
+    return [sign * row[name] for name, sign in OBJECTIVES.items()]
 
-    For an efficient point, no other point has a shorter wait without lower earnings, or higher earnings without a
-    longer wait.
-    """
-    values = [(row[WAIT], row["hourly"]) for row in rows]
+
+def efficient(rows: Sequence[dict[str, Any]]) -> list[bool]:
+    """Return which points are Pareto efficient: no other point is better in one objective and worse in none."""
+    costs = [_costs(row) for row in rows]
     return [
-        wait is not None
-        and hourly is not None
-        and not any(
-            other_wait is not None
-            and other_hourly is not None
-            and other_wait <= wait
-            and other_hourly >= hourly
-            and (other_wait, other_hourly) != (wait, hourly)
-            for other_wait, other_hourly in values
-        )
-        for wait, hourly in values
+        own is not None and not any(other and other != own and all(map(le, other, own)) for other in costs)
+        for own in costs
     ]
 
 
@@ -234,7 +234,15 @@ def _write_frontier(sweep: Sweep, points: pl.DataFrame, path: Path) -> None:
             *(("warning", text) for text in reaction_warnings(sweep.behaviour, policy, sweep.varied)),
             ("seeds", f"{len(seeds)} ({seeds[0]} to {seeds[-1]})"),
         ],
-        pictures=[Picture("Frontier", "Each dot is a setting, as a mean over seeds.", figures.frontier(points))],
+        pictures=[
+            Picture(
+                f"Frontier: {RESULTS[name]}",
+                "Each dot is a setting, as a mean over seeds.",
+                figures.frontier(points, name, RESULTS[name]),
+            )
+            for name in OBJECTIVES
+            if name != "hourly"
+        ],
         sections=[Section("Settings", "Ordered by wait.", columns, rows)],
     )
     write_page(page, path)
@@ -272,8 +280,9 @@ def sweep(
 ) -> None:
     """Vary a policy's parameters on a recorded day, over a grid or with an optimiser (NSGA-II).
 
-    The report compares clients' mean wait and couriers' mean earnings per hour. Settings that were tried before in the
-    same folder are reused. In a sweep over prices or pay, people react to them unless you name a behaviour.
+    The report compares clients' waits and fares, couriers' earnings per hour, and the platform's margin. Settings that
+    were tried before in the same folder are reused. In a sweep over prices or pay, people react to them
+    unless you name a behaviour.
     """
     with exit_on_trace_error(), chosen_workers(processes, ray) as workers:
         parameters = tuple(parse(text) for text in vary)

@@ -257,13 +257,24 @@ def test_an_optimiser_tries_the_same_settings_with_more_processes(
         assert 150 <= int(row["surge.cap_percent"]) <= 250
 
 
-@given(st.lists(st.tuples(st.floats(0, 100), st.floats(0, 100)), min_size=1, max_size=15))
-def test_a_point_is_efficient_if_no_other_point_dominates_it(values: list[tuple[float, float]]) -> None:
-    marked = efficient([{"wait_mean_s": wait, "hourly": hourly} for wait, hourly in values])
+@given(st.lists(st.tuples(*[st.integers(0, 3)] * 4), min_size=1, max_size=15))
+def test_a_point_is_efficient_if_no_other_point_dominates_it(values: list[tuple[int, ...]]) -> None:
+    names = ("wait_mean_s", "hourly", "fare_per_job", "platform_margin")
+    marked = efficient([dict(zip(names, point, strict=True)) for point in values])
     assert any(marked)
-    for (wait, hourly), is_marked in zip(values, marked, strict=True):
-        beaten = any(w <= wait and h >= hourly and (w < wait or h > hourly) for w, h in values)
-        assert is_marked == (not beaten)
+    for (wait, hourly, fare, margin), is_marked in zip(values, marked, strict=True):
+        others = set(values) - {(wait, hourly, fare, margin)}
+        assert is_marked != any(w <= wait and h >= hourly and f <= fare and m >= margin for w, h, f, m in others)
+
+
+def test_a_sweep_shows_what_a_floor_costs_the_platform(tmp_path: Path) -> None:
+    write_day(generated_day(10, 3, seed=5, hours=(12, 14)), tmp_path / "day")
+    floors = (parse("floor.per_online_hour=0,100000"),)
+    sweep = Sweep(tmp_path / "day", policies.load("plain"), floors, settings.load("fixed"), (1,))
+    low, high = run_sweep(sweep, tmp_path / "out", ProcessWorkers()).sort("hourly").to_dicts()
+    assert low["platform_margin"] > 0 > high["platform_margin"]
+    assert low["fare_per_job"] == high["fare_per_job"] > 0
+    assert low["efficient"]
 
 
 def test_parameters_accept_ranges_and_lists() -> None:

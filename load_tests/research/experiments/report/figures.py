@@ -192,26 +192,21 @@ def side_by_side(recorded: Floats, replayed: Floats, text: str) -> go.Figure:
     return figure
 
 
-def frontier(points: pl.DataFrame) -> go.Figure:
-    """Draw clients' waits against couriers' hourly earnings; a line joins the efficient points."""
-    figure = _figure("mean wait for the pickup, minutes", "mean earnings per hour online")
-    figure.add_scatter(
-        x=points["wait_mean_s"] / 60,
-        y=points["hourly"],
-        mode="markers",
-        name="all settings",
-        marker={"color": "#999999", "size": 8},
-        text=points["label"],
-    )
-    best = points.filter(pl.col("efficient")).sort("wait_mean_s")
-    figure.add_scatter(
-        x=best["wait_mean_s"] / 60,
-        y=best["hourly"],
-        mode="lines+markers",
-        name="efficient settings",
-        line_color=COLOURS[1],
-        text=best["label"],
-    )
+def frontier(points: pl.DataFrame, column: str, text: str) -> go.Figure:
+    """Draw a column against couriers' hourly earnings, and mark the efficient points. ``text``: the column's label."""
+    figure = _figure(text, "mean earnings per hour online")
+    for is_efficient, name, colour in ((False, "other settings", "#999999"), (True, "efficient settings", COLOURS[1])):
+        part = points.filter(pl.col("efficient") == is_efficient)
+        marker = {"color": colour, "size": 8}
+        figure.add_scatter(
+            x=part[column],
+            y=part["hourly"],
+            mode="markers",
+            name=name,
+            marker=marker,
+            text=part["label"],
+            showlegend=True,
+        )
     return figure
 
 
