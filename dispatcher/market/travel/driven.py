@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from dispatcher.core.commands import Live
 from dispatcher.core.times import micros, occurred_us
-from dispatcher.market.job_model.stops import HANDOVER, PICKUP
+from dispatcher.market.job_model.stops import HANDOVER, PICKUP, point_of, stop_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1.job_pb2 import STOP_STATE_SERVED
 
 Event = events_pb.Event
 _EARLY_ENDS = frozenset({"job_cancelled", "job_released", "job_failed"})
@@ -39,12 +40,13 @@ def mark_legs(state: MarketState, events: list[Event], live: Live | None = None)
 def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end: Point, at_us: int) -> None:
     """Count the leg to ``end``, reached at ``at_us``. A position from before the last counted one adds nothing."""
     clock = state.clocks[courier.courier_id]
-    if at_us < clock.position_us:
+    if not (is_new := at_us >= clock.position_us):
         end, at_us = clock.position, clock.position_us
     # An event of an earlier version has no leg, and must stay as it is.
     leg = event.driven if event.HasField("driven") else events_pb.DrivenLeg()
     if courier.job_ids and not leg.HasField("metres"):
-        _measure(state, courier, end, leg)
+        job_id = event.job_completed.job_id or event.stop_reported.job_id or event.job_failed.job_id
+        _measure(state, courier, end, leg, job_id if event.HasField("driven") and is_new else "")
     clock.add_distance(leg.metres)
     clock.position, clock.position_us = end, at_us
 
@@ -58,8 +60,16 @@ def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Couri
     count_leg(state, event, courier, columns.last_point(number), max(columns.position_us.item(number), confirmed_us))
 
 
-def _measure(state: MarketState, courier: courier_pb.Courier, end: Point, leg: events_pb.DrivenLeg) -> None:
-    leg.metres = route_metres(state, courier.courier_id, state.clocks[courier.courier_id].position, end)
-    if leg.metres and courier.state == courier_pb.COURIER_STATE_WITH_JOB:
-        to_collect = {stop.job_id for stop in courier.plan if stop.purpose in (PICKUP, HANDOVER)}
-        leg.loaded = not to_collect.issuperset(courier.job_ids)
+def _measure(
+    state: MarketState, courier: courier_pb.Courier, end: Point, leg: events_pb.DrivenLeg, job_id: str = ""
+) -> None:
+    """Fill in the leg to ``end``. It leads over the stops of a job that have just been served without a report."""
+    here, plan = state.clocks[courier.courier_id].position, courier.plan[:]
+    to_collect = {stop.job_id for stop in plan if stop.purpose in (PICKUP, HANDOVER)}
+    is_loaded = courier.state == courier_pb.COURIER_STATE_WITH_JOB and not to_collect.issuperset(courier.job_ids)
+    stops = (stop_of(state.jobs[job_id], stop.stop_id) for stop in plan if stop.job_id == job_id)
+    for there in (*(point_of(stop.place.position) for stop in stops if stop.state == STOP_STATE_SERVED), end):
+        metres = route_metres(state, courier.courier_id, here, there)
+        leg.metres += metres
+        leg.loaded_metres += metres if is_loaded else 0
+        here, is_loaded = there, True

@@ -20,10 +20,15 @@ def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
     if courier is None:
         return
     if event.HasField("driven"):
-        metres, is_loaded = event.driven.metres, event.driven.loaded
+        metres, loaded = event.driven.metres, event.driven.loaded_metres
     else:
-        metres, is_loaded = _estimated_metres(event, kind, courier, records), courier.phase == ON_JOB
-    records.work.metres[ON_JOB if is_loaded else EN_ROUTE] += metres
+        # The drive to a handover is still open at the end, because no pickup has counted it.
+        to_handover = records.jobs[event.job_completed.job_id].pickup_metres if kind == "job_completed" else 0
+        metres = _estimated_metres(event, kind, courier, records)
+        loaded = metres if courier.phase == ON_JOB else 0
+        metres += to_handover
+    records.work.metres[EN_ROUTE] += metres - loaded
+    records.work.metres[ON_JOB] += loaded
     courier.metres += metres
 
 

@@ -243,7 +243,8 @@ def test_the_drive_to_a_cancelled_job_counts_up_to_the_position_of_the_phone() -
     assert Market.replay(driving.bench.log).snapshot() == driving.bench.market.snapshot()
 
 
-def test_a_load_that_is_handed_over_travels_once_and_the_drive_to_it_is_empty() -> None:
+@pytest.mark.parametrize("is_reported", [True, False])
+def test_a_load_that_is_handed_over_travels_once_and_the_drive_to_it_is_empty(is_reported) -> None:
     bench = Bench()
     bench.online(at=WEST)
     bench.online("cy", FAR_EAST)
@@ -252,7 +253,8 @@ def test_a_load_that_is_handed_over_travels_once_and_the_drive_to_it_is_empty() 
     bench.progress("PICKED_UP")
     trip = bench.job().trip_distance_metres
     bench.do(intervention("hand_over_job", "job", assignment=to("cy", AGREED), handover_place=place_at(EAST), **BY))
-    bench.progress("COMPLETED", courier_id="cy", stop=1)
+    if is_reported:
+        bench.progress("COMPLETED", courier_id="cy", stop=1)
     bench.progress("COMPLETED", courier_id="cy")
     assert driven(bench.log) == pytest.approx((trip / 2, trip), abs=5)
 

@@ -88,6 +88,11 @@ async def test_a_ride_that_ended_offline_is_paid_until_its_reported_end(market) 
     assert not shift.waiting.ToMicroseconds(), "the silent courier's shift ended with the ride"
     statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
     assert statement.with_job.ToMicroseconds() == ended_us - picked_up_us
+    assert (
+        statement.engaged_metres
+        == sum(one.pickup_distance_metres + one.trip_distance_metres for one in statement.tasks)
+        > 0
+    )
     assert {micros(line.time) for line in statement.lines if line.job_id == job_id} == {ended_us}
     (task,) = statement.tasks
     assert micros(task.end_time) == ended_us

@@ -116,7 +116,7 @@ def spent(rows: Rows, until_us: int) -> dict[int, int]:
     """Return the microseconds by phase, like the query of the statement."""
     found: dict[int, int] = {}
     start, phase = 0, 0
-    for _, _, time, after in [*rows.phases, ("", 0, until_us, 0)]:
+    for _, _, time, _, after in [*rows.phases, ("", 0, until_us, None, 0)]:
         begins = max(start, time)
         if phase:
             found[phase] = found.get(phase, 0) + begins - start

@@ -25,7 +25,8 @@ def test_kilometres_with_and_without_a_job(day: Day, reading: Reading) -> None:
     for event in day.log:
         kind = event.WhichOneof("body")
         body = getattr(event, kind)
-        driven["on job" if event.driven.loaded else "en route"] += event.driven.metres
+        driven["on job"] += event.driven.loaded_metres
+        driven["en route"] += event.driven.metres - event.driven.loaded_metres
         if kind == "courier_online":
             numbers[body.courier_id] = number = body.courier_number
             logged[number] = np.array([body.latitude_e7, body.longitude_e7])
