@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from dispatcher.core.complete import complete, numbers_of
@@ -24,6 +24,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from matching.terms import COST_TERMS
 
 CONTESTABLE = complete(
     frozenset(
@@ -73,6 +74,7 @@ def explain(
         decision.contest_by_time.CopyFrom(timestamp(micros(event.time) + span(policy.standing.contest_within)))
     body = event.WhichOneof("body")
     _EXPLAIN[body](decision, key, getattr(event, body), language.in_zone(time_zone_of(policy)))
+    _label_terms(decision, decision.offer.reason.terms, language)
     for line in (*decision.fare.lines, *decision.pay.lines):
         write_sentence(line, language)
     write_sentences(decision)
@@ -187,7 +189,14 @@ def _explain_not_offered(decision: pb.Decision, key: DecisionKey, offer: offer_p
     _add_input(decision, "cost_of_the_chosen", offer.reason.cost / 1000, "s")
     for term in alternative.terms:
         _add_input(decision, f"cost.{term.name}", term.cost / 1000, "s")
+    _label_terms(decision, alternative.terms, language)
     decision.sentence = sentences.not_offered(alternative, offer.reason, language)
+
+
+def _label_terms(decision: pb.Decision, terms: Iterable[offer_pb.CostTerm], language: Language) -> None:
+    """Add the words for cost terms. An upgraded log can have terms that rounds no longer use."""
+    for name in (term.name for term in terms if term.name in COST_TERMS):
+        decision.term_labels.add(name=name, label=language.gettext(COST_TERMS[name].words))
 
 
 def _explain_cancellation(

@@ -16,10 +16,13 @@ from dispatcher.core.times import SECOND, span
 from dispatcher.explain.guarantees import guarantees, wage_rules, wage_sentences
 from dispatcher.languages import ENGLISH, N_, Language, quantities, reasons
 from dispatcher.languages.quantities import amount
-from dispatcher.money.tariffs import band_reason, urgency_reason, zone_reason
+from dispatcher.money.tariffs import TRIP_TERMS, band_reason, load_terms, urgency_reason, zone_reason
 from dispatcher.policy.defaults import DAY_S
+from dispatcher.policy.terms import ESTIMATE_HOLDS_US, estimates_meals, pay_for_estimate, weights_of
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
+from matching.terms import COST_TERMS
 
 
 def short_notice(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
@@ -30,11 +33,16 @@ def short_notice(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: b
 def changed_sentences(
     before: pb.Policy, after: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False
 ) -> tuple[list[str], list[str]]:
-    """Return the sentences of the notice and about offers that no longer hold, and those that are new."""
+    """Return the sentences of the short and the full notice that no longer hold, and those that are new."""
     old, new = (
         [
             sentence
-            for topic in (*_topics(one, language, is_mixed), offer_sentences(one, language))
+            for topic in (
+                *_topics(one, language, is_mixed),
+                cost_sentences(one, language),
+                offer_sentences(one, language),
+                pay_sentences(one, language, is_mixed=is_mixed),
+            )
             for sentence in topic
         ]
         for one in (before, after)
@@ -68,7 +76,7 @@ def _topics(policy: pb.Policy, language: Language, is_mixed: bool) -> list[list[
     return [
         [*_monitoring(policy.privacy, language)],
         [language.gettext(automated)],
-        [*_matching(policy.matching, language)],
+        [*_matching(policy, language)],
         [*_declining(policy, language)],
         *pay,
         [language.gettext(held)],
@@ -98,26 +106,9 @@ def _monitoring(privacy: pb.PrivacyPolicy, language: Language) -> Iterator[str]:
 
 # --- Offers
 
-# The weights that multiply seconds of a courier's route or time, so that they can be ranked.
-TERMS = complete(
-    {
-        "pickup_time": N_("your time to the pickup"),
-        "lateness": N_("delay of the pickup"),
-        "waiting_at_pickup": N_("waiting at the pickup"),
-        "courier_waiting": N_("how long you have been without a job"),
-        "overdue": N_("arrival after a promised time"),
-        "detour": N_("detours"),
-        "deadhead": N_("extra driving"),
-        "unpaid_driving": N_("unpaid driving"),
-        "courier_time": N_("how long the job keeps you from other jobs"),
-    },
-    pb.CostWeights.DESCRIPTOR.fields_by_name,
-    "the weights in the notice to couriers",
-    without={"job_age", "unmatched", "income_gap", "late"},
-)
 
-
-def _matching(matching: pb.MatchingPolicy, language: Language) -> Iterator[str]:
+def _matching(policy: pb.Policy, language: Language) -> Iterator[str]:
+    matching, weights = policy.matching, weights_of(policy)
     if matching.matcher:
         message = N_("The operator's own algorithm {matcher} chooses among the couriers who can take a job.")
         yield language.gettext(message, matcher=matching.matcher)
@@ -129,12 +120,50 @@ def _matching(matching: pb.MatchingPolicy, language: Language) -> Iterator[str]:
         yield language.gettext("The system plans whole routes for all waiting jobs, and makes offers from them.")
     else:
         yield language.gettext("The system matches all waiting jobs together with the couriers who can take them.")
-    weights = {text: weight for name, text in TERMS.items() if (weight := getattr(matching.weights, name))}
-    if weights:
-        terms = ", ".join(map(language.gettext, sorted(weights, key=lambda text: -weights[text])))
-        yield language.gettext("It mainly compares, from the greatest weight down: {terms}.", terms=terms)
-    if matching.weights.income_gap:
-        yield language.gettext("It prefers couriers who have earned less per hour than the average.")
+    yield language.gettext("It gives each choice a cost in seconds, and looks for the lowest total.")
+    if weights.late:
+        message = (
+            N_("Each stop after its promised time adds {seconds} s.")
+            if matching.solver == pb.SOLVER_ROUTE_SEARCH
+            else N_(
+                "In rounds with couriers who already have jobs, each stop after its promised time adds {seconds} s."
+            )
+        )
+        yield language.gettext(message, seconds=quantities.number(weights.late, language))
+    terms = [
+        f"{language.gettext(COST_TERMS[term].words)} × {quantities.number(weight, language)}"
+        for term, weight in weights.per_second().items()
+    ]
+    if terms:
+        yield language.gettext("These times count, each with its weight: {terms}.", terms=", ".join(terms))
+    if weights.income_gap:
+        message = N_("If you have earned less per hour than the average, your cost is up to {seconds} s lower.")
+        yield language.gettext(message, seconds=quantities.number(weights.income_gap, language))
+
+
+def cost_sentences(policy: pb.Policy, language: Language = ENGLISH) -> list[str]:
+    """Return the costs that the short notice leaves out, and the conditions under which its terms count."""
+    if policy.matching.matcher or policy.matching.solver == pb.SOLVER_GREEDY_NEAREST:
+        return []
+    weights = weights_of(policy)
+    notes = [
+        language.gettext("About “{term}”: {note}", term=language.gettext(term.words), note=language.gettext(term.note))
+        for name, term in COST_TERMS.items()
+        if term.note and weights.of(name)
+    ]
+    costs = (
+        (
+            weights.deadhead - policy.matching.weights.deadhead,
+            N_("The weight of extra driving includes {number} because no pay floor covers that time."),
+        ),
+        (
+            weights.slower,
+            N_("Each second that you need longer for the trip than the fastest courier adds {number} s as a detour."),
+        ),
+        (weights.unmatched, N_("Leaving a job without a courier in a round normally costs {number} s.")),
+        (weights.job_age, N_("Each second that a job has waited adds {number} s to the cost of leaving it.")),
+    )
+    return notes + [language.gettext(text, number=quantities.number(cost, language)) for cost, text in costs if cost]
 
 
 def _declining(policy: pb.Policy, language: Language) -> Iterator[str]:
@@ -193,14 +222,10 @@ def offer_sentences(policy: pb.Policy, language: Language = ENGLISH) -> list[str
 def _pay(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[str]:
     currency = policy.currency_code
     kind = language.gettext(choice_text(types_pb.JobKind, tariff.kind))
-    parts = (
-        (tariff.base, N_("{amount} as a base")),
-        (tariff.per_km, N_("{amount} a kilometre")),
-        (tariff.per_minute, N_("{amount} a minute")),
-        (tariff.per_stop, N_("{amount} for each further stop")),
-    )
     rates = language.gettext(" plus ").join(
-        language.gettext(message, amount=amount(rate, currency, language)) for rate, message in parts if rate
+        language.gettext(term.words, amount=amount(rate, currency, language))
+        for name, term in TRIP_TERMS.items()
+        if (rate := getattr(tariff, name))
     )
     least = amount(tariff.minimum, currency, language)
     if rates and tariff.minimum:
@@ -217,12 +242,45 @@ def _pay(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[s
             amounts="; ".join(extras),
         )
     if tariff.waiting_per_minute:
-        yield language.gettext(
-            "During a {kind}, waiting pays {amount} a minute after {time}.",
-            kind=kind,
-            amount=amount(tariff.waiting_per_minute, currency, language),
-            time=_time(tariff.waiting_free, language),
+        rate_text = amount(tariff.waiting_per_minute, currency, language)
+        message = N_("During a {kind}, waiting pays {amount} a minute {start}.")
+        yield language.gettext(message, kind=kind, amount=rate_text, start=_paid_from(tariff, language))
+        if span(tariff.waiting_free) and estimates_meals(policy, tariff.kind):
+            yield language.gettext(
+                "But if the system has estimated when a meal is ready, waiting at its pickup pays {start}, unless you "
+                "arrive after the reported ready time or {time} or more after the estimate.",
+                start=_paid_from(pay_for_estimate(tariff), language),
+                time=language.duration(ESTIMATE_HOLDS_US / SECOND),
+            )
+
+
+def _paid_from(tariff: pb.Tariff, language: Language) -> str:
+    message = N_("after {time}") if span(tariff.waiting_free) else N_("from your arrival")
+    return language.gettext(message, time=_time(tariff.waiting_free, language))
+
+
+def pay_sentences(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
+    """Return the rules about pay that the short notice leaves out: expenses, surge and what counts as waiting."""
+    sentences = [
+        language.gettext(
+            "Expenses of the kind “{kind}” are refunded up to {amount} for each job.",
+            kind=language.gettext(choice_text(job_pb.ExpenseKind, row.kind)),
+            amount=amount(row.most_minor_units, policy.currency_code, language),
         )
+        for row in policy.expenses
+    ]
+    if policy.employment.hourly_wage and not is_mixed:
+        return sentences
+    if policy.HasField("surge"):
+        share = quantities.percent(policy.surge.pass_through_basis_points / 100, language)
+        sentences.append(language.gettext("Pay by the job includes {share} of the surge in the fare.", share=share))
+    if any(tariff.waiting_per_minute for tariff in policy.pays):
+        message = N_(
+            "Time at a stop is not waiting if the job's pay per minute covers it. A wait for several pickups is paid "
+            "once, unless their clients pay for it."
+        )
+        sentences.append(language.gettext(message))
+    return sentences
 
 
 def _extras(tariff: pb.Tariff, language: Language) -> list[tuple[int, str]]:
@@ -230,8 +288,7 @@ def _extras(tariff: pb.Tariff, language: Language) -> list[tuple[int, str]]:
     return [
         *((row.amount, reasons.sentence(zone_reason(row), language)) for row in tariff.zone_prices),
         *((band.amount, reasons.sentence(band_reason(band), language)) for band in tariff.distance_bands),
-        (tariff.per_parcel, language.gettext("each parcel beyond {number}", number=tariff.included_parcels)),
-        (tariff.per_kg, language.gettext("each started kilogram beyond {number}", number=tariff.included_kg)),
+        *((rate, language.gettext(term.words, number=included)) for term, rate, included in load_terms(tariff)),
         (tariff.urgent, reasons.sentence(urgency_reason(tariff), language)),
     ]
 

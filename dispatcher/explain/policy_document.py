@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.messages import comments
-from dispatcher.explain.notice import offer_sentences, short_notice
+from dispatcher.explain.notice import cost_sentences, offer_sentences, pay_sentences, short_notice
 from dispatcher.policy.document import Parameter, parameters
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -11,13 +11,12 @@ from gig.v1 import policy_pb2 as policy_pb
 def markdown(policy: policy_pb.Policy) -> str:
     """Return the whole policy as Markdown, for everybody whom it concerns."""
     lines = [f"# Policy {policy.name!r}, version {policy.version}", "", policy.description or "(no description)", ""]
-    lines += ["For couriers:", "", *(f"- {rule}" for rule in (*short_notice(policy), *offer_sentences(policy))), ""]
+    rules = (*short_notice(policy), *cost_sentences(policy), *offer_sentences(policy), *pay_sentences(policy))
+    lines += ["For couriers:", "", *(f"- {rule}" for rule in rules), ""]
     for section, rows in _sections(policy).items():
         lines += [f"## {section}", ""]
         if meaning := comments().get(f"gig.v1.{_message_of(policy, section)}"):
             lines += [meaning, ""]
-        if section == "matching":
-            lines += _weights_table(policy)
         lines += ["| parameter | value | meaning |", "|---|---|---|"]
         lines += [f"| `{row.path}` | {row.value} | {_escaped(row.meaning)} |" for row in rows]
         lines.append("")
@@ -29,29 +28,6 @@ def markdown(policy: policy_pb.Policy) -> str:
         ]
         lines.append("")
     return "\n".join(lines)
-
-
-def _weights_table(policy: policy_pb.Policy) -> list[str]:
-    """Return the table of the weights with which couriers are compared."""
-    weights = policy.matching.weights
-    named = [
-        (field.name, getattr(weights, field.name), field)
-        for field in weights.DESCRIPTOR.fields
-        if field.name not in ("unmatched", "income_gap")
-    ]
-    total = sum(weight for _, weight, _ in named) or 1.0
-    rows = [
-        f"| `{name}` | {weight:g} | {weight / total:.0%} | {_escaped(comments().get(field.full_name, ''))} |"
-        for name, weight, field in sorted(named, key=lambda row: -row[1])
-    ]
-    return [
-        "Couriers are compared by cost, in seconds of travel to the pickup. Each term counts with its weight:",
-        "",
-        "| term | weight | share of all weights | meaning |",
-        "|---|---|---|---|",
-        *rows,
-        "",
-    ]
 
 
 def _sections(policy: policy_pb.Policy) -> dict[str, list[Parameter]]:

@@ -12,6 +12,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.filters.registry import FILTERS
+from matching.terms import COST_TERMS
 
 # The enums whose values stand in sentences.
 _ENUMS = (
@@ -22,10 +23,11 @@ _ROLES = ("client", "courier", "vendor", "reviewer", "operator", "researcher", "
 
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str | None, object, list[str]]]:
-    """Yield the values of enums, the filters and the roles, for ``make messages``, as an extractor of Babel does."""
+    """Yield values of enums, filters, cost terms and roles, for ``make messages``, as an extractor of Babel does."""
     words = [line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
     words += [level_name(level) for level in policy_pb.StandingLevel.values() if level]
     words += [choice_text(enum, value) for enum in _ENUMS for value in enum.values() if value]
     words += [kind.why_job_waits for kind in FILTERS.values()]
+    words += [text for term in COST_TERMS.values() for text in (term.words, term.note) if text]
     yield from ((0, None, word, []) for word in words)
     yield from ((0, "pgettext", ("role", role), []) for role in _ROLES)

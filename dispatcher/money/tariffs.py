@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from dispatcher.core.reasons import Value, money_value, nested, reason
 from dispatcher.core.times import span
+from dispatcher.languages import N_
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
@@ -45,6 +46,26 @@ def saturated(amount: int) -> int:
 # --- Tariffs
 
 BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
+PARCELS, WEIGHT = types_pb.PRICE_LINE_KIND_PARCELS, types_pb.PRICE_LINE_KIND_WEIGHT
+
+
+class Term(NamedTuple):
+    """A rate of a tariff: the kind of its price line, the reason that explains the line, and the notice's words."""
+
+    kind: types_pb.PriceLineKind
+    code: types_pb.ReasonCode
+    words: str
+
+
+# By the tariff's field with the rate.
+TRIP_TERMS = {
+    "base": Term(BASE, types_pb.REASON_CODE_BASE, N_("{amount} as a base")),
+    "per_km": Term(DISTANCE, types_pb.REASON_CODE_DISTANCE, N_("{amount} a kilometre")),
+    "per_minute": Term(TIME, types_pb.REASON_CODE_TIME, N_("{amount} a minute")),
+    "per_stop": Term(types_pb.PRICE_LINE_KIND_STOPS, types_pb.REASON_CODE_STOPS, N_("{amount} for each further stop")),
+}
+_PER_PARCEL = Term(PARCELS, types_pb.REASON_CODE_PARCELS, N_("each parcel beyond {number}"))
+_PER_KG = Term(WEIGHT, types_pb.REASON_CODE_WEIGHT, N_("each started kilogram beyond {number}"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,13 +125,9 @@ def price(
         line.minor_units, line.why.values[0].seconds = amount, seconds
         total += amount
     if stops and rates.per_stop:
-        rate = money_value(rates.per_stop, rates.currency)
-        why = (
-            reason(types_pb.REASON_CODE_ONE_STOP, rate)
-            if stops == 1
-            else reason(types_pb.REASON_CODE_STOPS, Value(count=stops), rate)
-        )
-        total += add_line(into, types_pb.PRICE_LINE_KIND_STOPS, rates.per_stop * stops, why)
+        term, rate = TRIP_TERMS["per_stop"], money_value(rates.per_stop, rates.currency)
+        why = reason(types_pb.REASON_CODE_ONE_STOP, rate) if stops == 1 else reason(term.code, Value(count=stops), rate)
+        total += add_line(into, term.kind, rates.per_stop * stops, why)
     if rates.extras:
         reached = [band for band in rates.extras.distance_bands if band.from_metres <= metres]
         band = max(reached, key=lambda one: one.from_metres, default=None)
@@ -129,13 +146,11 @@ def price(
 def _blank_price(rates: Rates) -> types_pb.Price:
     """Return the lines for base, distance and time that a tariff has, before the length of the trip is known."""
     blank, currency = types_pb.Price(total=types_pb.Money(currency_code=rates.currency)), rates.currency
-    add_line(blank, BASE, rates.base, reason(types_pb.REASON_CODE_BASE))
-    if rates.per_km:
-        add_line(
-            blank, DISTANCE, 0, reason(types_pb.REASON_CODE_DISTANCE, Value(), money_value(rates.per_km, currency))
-        )
-    if rates.per_minute:
-        add_line(blank, TIME, 0, reason(types_pb.REASON_CODE_TIME, Value(), money_value(rates.per_minute, currency)))
+    base = TRIP_TERMS["base"]
+    add_line(blank, base.kind, rates.base, reason(base.code))
+    for term, rate in (TRIP_TERMS["per_km"], rates.per_km), (TRIP_TERMS["per_minute"], rates.per_minute):
+        if rate:
+            add_line(blank, term.kind, 0, reason(term.code, Value(), money_value(rate, currency)))
     return blank
 
 
@@ -148,7 +163,6 @@ def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, wh
 # --- Surcharges
 
 ZONE, URGENT = types_pb.PRICE_LINE_KIND_ZONE, types_pb.PRICE_LINE_KIND_URGENCY
-PARCELS, WEIGHT = types_pb.PRICE_LINE_KIND_PARCELS, types_pb.PRICE_LINE_KIND_WEIGHT
 # The lines for a fare, and those for the pay.
 Surcharges = tuple[Sequence[types_pb.PriceLine], Sequence[types_pb.PriceLine]]
 NO_SURCHARGES: Surcharges = ((), ())
@@ -174,16 +188,18 @@ def surcharges(
             add_line(found, ZONE, row.amount, zone_reason(row))
             break
     started_kg = (shipment.grams + 999) // 1000
-    for kind, code, count, included, rate in (
-        (PARCELS, types_pb.REASON_CODE_PARCELS, shipment.parcels, tariff.included_parcels, tariff.per_parcel),
-        (WEIGHT, types_pb.REASON_CODE_WEIGHT, started_kg, tariff.included_kg, tariff.per_kg),
-    ):
+    for (term, rate, included), count in zip(load_terms(tariff), (shipment.parcels, started_kg), strict=True):
         if count > included:
-            why = reason(code, Value(count=count - included), money_value(rate, currency), Value(count=included))
-            add_line(found, kind, rate * (count - included), why)
+            why = reason(term.code, Value(count=count - included), money_value(rate, currency), Value(count=included))
+            add_line(found, term.kind, rate * (count - included), why)
     if urgent:
         add_line(found, URGENT, tariff.urgent, urgency_reason(tariff))
     return [line for line in found.lines if line.minor_units]
+
+
+def load_terms(tariff: policy_pb.Tariff) -> list[tuple[Term, int, int]]:
+    """Return the terms for parcels and for kilograms, each with its rate and the number that the base includes."""
+    return [(_PER_PARCEL, tariff.per_parcel, tariff.included_parcels), (_PER_KG, tariff.per_kg, tariff.included_kg)]
 
 
 def is_urgent(tariff: policy_pb.Tariff, left_us: float) -> bool:

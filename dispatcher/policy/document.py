@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
@@ -17,6 +19,10 @@ from dispatcher.core.times import micros, span
 from dispatcher.policy.defaults import time_zone_of
 from dispatcher.policy.overrides import is_amount
 from gig.v1 import policy_pb2 as policy_pb
+
+# These fields only describe a policy.
+_LABELS = ("name", "market_name", "description", "sources")
+_CONTRACT_UNITS = re.compile(", in (hundredths of a percent|thousandths of a minor unit|minor units)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +39,7 @@ def parameters(policy: policy_pb.Policy) -> list[Parameter]:
     return [
         found
         for found in _parameters_in(policy, "", policy)
-        if found.path.partition(".")[0].partition("[")[0] not in ("name", "market_name", "description", "sources")
+        if found.path.partition(".")[0].partition("[")[0] not in _LABELS
     ]
 
 
@@ -48,6 +54,24 @@ def difference(before: policy_pb.Policy, after: policy_pb.Policy) -> list[tuple[
         != (new_value := new[path].value if path in new else "")
         and path != "version"
     ]
+
+
+def summary(meaning: str) -> str:
+    """Return the first sentence of a meaning, without the contract's units, which values for people do not have."""
+    return _CONTRACT_UNITS.sub("", meaning.partition(". ")[0]).removesuffix(".") + "."
+
+
+def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, None, str, list[str]]]:
+    """Yield the summary of each parameter, for ``make messages``, as an extractor of Babel does."""
+    fields = [field for field in policy_pb.Policy.DESCRIPTOR.fields if field.name not in _LABELS]
+    return ((0, None, summary(meaning), []) for field in fields for meaning in _meanings(field, ""))
+
+
+def _meanings(field: FieldDescriptor, inherited: str) -> list[str]:
+    meaning, message = comments().get(field.full_name, inherited), field.message_type
+    if message is None or message in (Duration.DESCRIPTOR, Timestamp.DESCRIPTOR):
+        return [meaning]
+    return [found for inner in message.fields for found in _meanings(inner, meaning)]
 
 
 def _parameters_in(message: Message, prefix: str, policy: policy_pb.Policy, inherited: str = "") -> Iterator[Parameter]:

@@ -24,21 +24,12 @@ import numpy as np
 from geo.units import Floats, Ints
 from matching.problem import TOLERANCE_S, Problem, Weights
 from matching.schedule import Points, Schedule, finite
+from matching.terms import COST_TERMS
 
 # The return trip takes the mean travel time to the pickups of at most this many jobs, spread evenly over the queue.
 SAMPLED_PICKUPS = 32
 
-TERMS = (
-    "pickup_time",
-    "lateness",
-    "overdue",
-    "detour",
-    "waiting_at_pickup",
-    "deadhead",
-    "courier_time",
-    "courier_waiting",
-    "income_gap",
-)
+TERMS = tuple(COST_TERMS)
 # Costs are integers: thousandths of a second of pickup time.
 MILLI = 1000
 # The upper limit of a term, in these units: three years. Sums of all terms over a million jobs stay below 63 bits.
@@ -107,8 +98,8 @@ def slower_s(problem: Problem, job: Ints, courier: Ints) -> Floats:
 
 
 def _detour_cost(weights: Weights, detour_s: Floats, slower: Floats) -> Floats:
-    """Return the term ``detour``. A slow trip counts at least as much as a slow pickup: the client waits for both."""
-    return weights.detour * detour_s + max(weights.detour, weights.pickup_time) * slower
+    """Return the term ``detour``."""
+    return weights.detour * detour_s + weights.slower * slower
 
 
 # --- The terms of candidates

@@ -14,6 +14,7 @@ from geo.units import Floats, Ints
 from matching.deterministic_time import DeterministicTime
 from matching.problem.couriers import Couriers
 from matching.problem.jobs import OpenJobs, Rides
+from matching.terms import Weights
 
 # A round is large if it has this many jobs, or less than this much work for each job.
 LARGE_JOBS, LARGE_WORK_PER_JOB_S = 200, 0.02
@@ -42,28 +43,6 @@ class Insertion(Enum):
     INSERT = "insert"
     # Anywhere, and accepted stops may change their order if the courier allows it.
     REORDER = "reorder"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Weights:
-    """The weight of each cost term, in seconds of pickup time for each second of the term.
-
-    ``matching.edges.costs`` defines the terms. ``unmatched`` is in seconds for each job without a courier, ``late``
-    for each late stop, and ``income_gap`` for a courier who has earned nothing.
-    """
-
-    pickup_time: float
-    lateness: float
-    waiting_at_pickup: float
-    courier_waiting: float
-    job_age: float
-    unmatched: float
-    overdue: float = 0.0
-    late: float = 0.0
-    detour: float = 0.0
-    deadhead: float = 0.0
-    courier_time: float = 0.0
-    income_gap: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

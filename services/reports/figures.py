@@ -22,7 +22,8 @@ from dispatcher.measures.catalogue.monetisation.take_rate import kept_share
 from dispatcher.measures.reading import SMALLEST_GROUP
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
 from dispatcher.policy.document import difference
-from matching.edges.costs import TERMS
+from dispatcher.policy.terms import weights_of
+from matching.terms import COST_TERMS
 from services.reports.evidence import Evidence, Person, Stretch
 
 # The Directive defines neither levels of activity nor regular work, so these limits are ours.
@@ -200,17 +201,18 @@ class Notice:
 
 def notice(evidence: Evidence) -> Notice:
     """Return the figures of the notice. They are empty if they would describe fewer than ten people."""
-    stretches, matching = evidence.stretches, evidence.policy.matching
-    same = {*takewhile(lambda index: stretches[index].policy.matching == matching, reversed(range(len(stretches))))}
+    stretches, weights = evidence.stretches, weights_of(evidence.policy)
+    rules = [(stretch.policy.matching, weights_of(stretch.policy)) for stretch in stretches]
+    same = {*takewhile(lambda index: rules[index] == rules[-1], reversed(range(len(stretches))))}
     counts = Counter[str]()
     if sum(not same.isdisjoint(person.work) for person in evidence.people) >= SMALLEST_GROUP:
         for index in same:
             counts.update(stretches[index].counts)
     # An upgraded log can have offers with terms that rounds no longer use.
-    gaps = {name: gap for name, gap in _family(counts, "gap").items() if name in TERMS}
+    gaps = {name: gap for name, gap in _family(counts, "gap").items() if name in COST_TERMS}
     compared = counts["rounds/compared"]
     if gaps:
-        gaps |= {name: 0 for name in TERMS if name not in gaps and getattr(matching.weights, name, None)}
+        gaps |= {name: 0 for name in COST_TERMS if name not in gaps and weights.of(name)}
     return Notice(
         counts["rounds/offers"],
         compared,

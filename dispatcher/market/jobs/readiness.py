@@ -14,6 +14,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money.prices import WAITING
 from dispatcher.money.tariffs import tariff_for
+from dispatcher.policy.terms import ESTIMATE_HOLDS_US, pay_for_estimate
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -21,8 +22,6 @@ from gig.v1.job_service_pb2 import ReportReadyRequest
 
 # A report moves the pickup by at most this much. More is a change of the job, with its price and the courier's answer.
 MOST_MOVED_US = 3600 * SECOND
-# Goods that are not ready this long after the market's estimate are late, and their client pays for further waiting.
-ESTIMATE_HOLDS_US = 1800 * SECOND
 
 
 @decides(ReportReadyRequest)
@@ -90,8 +89,7 @@ def pay_for_pickup_wait(state: MarketState, job: job_pb.Job) -> policy_pb.Tariff
         and job.HasField("estimated_ready_time")
         and micros(job.stops[FIRST].arrive_time) < answerable_from_us(job)
     ):
-        tariff = copied(tariff)
-        tariff.ClearField("waiting_free")
+        return pay_for_estimate(tariff)
     return tariff
 
 

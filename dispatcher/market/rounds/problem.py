@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any
@@ -19,6 +19,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.market.travel.plans import left_us, overdue_stop, urgent_jobs
+from dispatcher.policy.terms import applied_weights, pays_driving
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
@@ -29,7 +30,6 @@ from matching.problem import (
     Problem,
     Sharing,
     Solver,
-    Weights,
 )
 
 # The reach of a job that has waited long, as a multiple of the policy's max_reach.
@@ -121,7 +121,7 @@ def problem_of(
 
     ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs.
     """
-    queue, floor = state.queue if queue is None else queue, state.policy.floor
+    queue = state.queue if queue is None else queue
     skills = skills_of(state, queue, numbers)
     return Problem(
         jobs=job_columns(queue, skills, now_us),
@@ -131,7 +131,7 @@ def problem_of(
         at_s=now_us / SECOND,
         truncated=_truncated(state, queue),
         planned=_planned(state, queue, numbers),
-        **_rules(state.policy.matching.SerializeToString(), bool(floor.per_online_hour or floor.engaged.per_hour)),
+        **_rules(state.policy.matching.SerializeToString(), pays_driving(state.policy)),
     )
 
 
@@ -155,10 +155,8 @@ def with_overdue(problem: Problem, state: MarketState, numbers: Ints, now_us: in
 def _rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
     """Return the fields of a problem that follow from the policy alone. They are the same in every round."""
     matching = policy_pb.MatchingPolicy.FromString(serialised)
-    if not is_time_paid:
-        matching.weights.deadhead += matching.weights.unpaid_driving
     return {
-        "weights": Weights(**{term.name: getattr(matching.weights, term.name) for term in fields(Weights)}),
+        "weights": applied_weights(matching.weights, is_time_paid),
         "solver": _SOLVERS[matching.solver],
         "candidates_per_job": matching.candidates_per_job,
         "max_reach_s": span(matching.max_reach) / SECOND,

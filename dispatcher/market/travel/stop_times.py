@@ -13,6 +13,7 @@ from dispatcher.market.job_model.promises import trip_of
 from dispatcher.market.job_model.schedule import Visit, ordered_until_us, visits_of
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, is_estimated, ready_us
 from dispatcher.market.state.market import MarketState
+from dispatcher.policy.terms import estimates_meals
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
 from geo.units import Point
@@ -74,8 +75,8 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     if not (rule.HasField("preparation") or rule.stop_durations):
         return
     first, *_, last = visits_of(job, state.job_rules.usual_service_us)
-    is_meal = job.kind == DELIVERY and job.goods in (types_pb.GOODS_UNSPECIFIED, types_pb.GOODS_MEAL)
-    if rule.HasField("preparation") and is_meal and not job.stops[FIRST].HasField("after"):
+    is_meal = job.goods in (types_pb.GOODS_UNSPECIFIED, types_pb.GOODS_MEAL)
+    if is_meal and estimates_meals(state.policy, job.kind) and not job.stops[FIRST].HasField("after"):
         _fill_ready_time(state, job, first.point, now_us)
     if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times
         for visit in [last] if job.goods == PARCEL else [first, last]:  # a tour stays once at its shop

@@ -21,7 +21,7 @@ from itertools import cycle
 import numpy as np
 
 from geo.units import Bools, Floats, Ints
-from matching.edges.costs import MILLI, TERMS
+from matching.edges.costs import MILLI
 from matching.edges.graph import first_of_each, rank_in_group
 from matching.problem import MISSING
 from matching.solve.planning.routes import END, RouteCosts
@@ -104,7 +104,7 @@ class RouteSearch:
     def __init__(self, costs: RouteCosts, job: Ints, courier: Ints, unmatched: Ints) -> None:
         self._costs, self._job, self._courier, self._rank = costs, job, courier, rank_in_group(job)
         self._keys = np.sort(job * len(costs.problem.couriers) + courier)
-        scale = max(1.0, *(getattr(costs.problem.weights, term) for term in TERMS if term != "income_gap"))
+        scale = max([1.0, *map(abs, costs.problem.weights.per_second().values())])
         self._unplanned_s = unmatched / MILLI + scale * UNPLANNED_S
         # The same round makes the same choices on every machine.
         self._random = np.random.Generator(np.random.PCG64(int(costs.problem.at_s) % 2**32))

@@ -22,6 +22,7 @@ from services.documents.parts import Blank
 from services.reports import files
 from services.reports.evidence import Collector
 from services.reports.pages.document import document_of
+from services.reports.pages.shortfalls import shortfalls
 from services.reports.reading import events_for
 from services.reports.report import Report, report_of
 from services.reports.request import Kind, Request, Status
@@ -141,3 +142,5 @@ def _save(report: Report, language: str, folder: Path, quiet: bool) -> None:
         for block in section.blocks:
             if isinstance(block, Blank):
                 print(f"- {block.text}")
+    for message in shortfalls(report.evidence.policy):
+        warn(message)

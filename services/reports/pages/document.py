@@ -12,6 +12,7 @@ from services.reports.figures import Authority, Evaluation, Notice, is_small, mo
 from services.reports.pages.authority import authority_sections
 from services.reports.pages.evaluation import evaluation_sections
 from services.reports.pages.notice import notice_sections
+from services.reports.pages.shortfalls import shortfalls
 from services.reports.pages.words import Words
 from services.reports.report import Report
 from services.reports.request import Kind
@@ -89,6 +90,7 @@ def _warnings(report: Report, w: Words) -> Iterator[Block]:
     request, evidence = report.request, report.evidence
     first, last = evidence.days
     yield Alert(w.gettext(_DRAFT))
+    yield from (Alert(w.gettext(message)) for message in shortfalls(evidence.policy))
     if (request.since or first) < first or (request.until or last) > last:
         message = N_("The log covers only a part of the requested period: {first} to {last}.")
         yield Alert(w.gettext(message, first=w.date(first), last=w.date(last)))

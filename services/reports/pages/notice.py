@@ -6,10 +6,20 @@ from collections.abc import Iterator
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.times import micros
-from dispatcher.explain.notice import TERMS, changed_sentences, offer_sentences, short_notice, standing_rule_sentences
-from dispatcher.languages import N_
+from dispatcher.explain.notice import (
+    changed_sentences,
+    cost_sentences,
+    offer_sentences,
+    pay_sentences,
+    short_notice,
+    standing_rule_sentences,
+)
+from dispatcher.languages import N_, quantities
+from dispatcher.policy.document import difference, parameters, summary
+from dispatcher.policy.terms import weights_of
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from matching.terms import COST_TERMS, Weights
 from services.documents.parts import Block, Bullets, Section, TableBlock
 from services.documents.wording import UNKNOWN
 from services.reports.evidence import Evidence
@@ -35,11 +45,12 @@ _NOT_RECORDED = N_("The system records no position while you are offline, no moo
 _AUTOMATED = {kind: words for kind, words in DECISIONS.items() if kind not in ("contest", "intervention")} | {
     "standing": N_("whether an account is put on watch or under review")
 }
-# The cost terms that have no single weight.
-_TERMS = {
-    "detour": N_("detours, and a vehicle that is slower than others"),
-    "income_gap": N_("how much less than the average you have earned per hour"),
-}
+# The short form names at most this many of the parameters that matter most.
+_MAIN_TERMS = 3
+_ALL_PARAMETERS = N_(
+    "This table lists each parameter that the policy sets, also for cancellations, surge and ratings. Its names and "
+    "values are those of the program, in English."
+)
 _MEASURED = N_(
     "A weight alone says little, because couriers differ much in some parameters and hardly in others. So the table "
     "measures {compared} real offers under the present rules. Each compares the chosen courier with the best other "
@@ -92,7 +103,7 @@ def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Secti
     policy = evidence.policy
     automated = [w.gettext(words) for kind, words in _AUTOMATED.items() if kind != "surge" or policy.HasField("surge")]
     sections: list[tuple[str, list[Block]]] = [
-        (N_("In short (article 9(3))"), [Bullets(short_notice(policy, w.market, is_mixed=evidence.is_mixed))]),
+        (N_("In short (article 9(3))"), [*_in_short(figures, evidence, w)]),
         (N_("What changes soon (article 9(3))"), [*_announced(evidence, w)]),
         (N_("What is monitored (article 9(1)(a))"), [*_monitoring(w)]),
         (
@@ -100,10 +111,20 @@ def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Secti
             [w.text(N_("Without a human, it decides:")), Bullets(automated)],
         ),
         (N_("Parameters and their importance (article 9(1)(b)(iii))"), [*_parameters(figures, policy, w)]),
+        (N_("More about pay (article 9(1)(b)(iii))"), [*_pay(figures, evidence, w)]),
         (N_("Grounds for restricting an account or holding pay (article 9(1)(b)(iv))"), [*_grounds(policy, w)]),
         (N_("Your contact person (article 11(1))"), [_contact(policy, w)]),
+        (N_("All parameters"), [w.text(_ALL_PARAMETERS), _all_parameters(policy, w)]),
     ]
     return [Section(w.gettext(title), blocks) for title, blocks in sections if blocks]
+
+
+def _in_short(figures: Notice, evidence: Evidence, w: Words) -> Iterator[Block]:
+    yield Bullets(short_notice(evidence.policy, w.market, is_mixed=evidence.is_mixed))
+    if main := [w.market.gettext(COST_TERMS[term.name].words) for term in figures.terms[:_MAIN_TERMS] if term.share]:
+        yield w.text(
+            N_("In real offers, these parameters mattered most, in this order: {terms}."), terms=", ".join(main)
+        )
 
 
 def _announced(evidence: Evidence, w: Words) -> Iterator[Block]:
@@ -115,6 +136,12 @@ def _announced(evidence: Evidence, w: Words) -> Iterator[Block]:
     for heading, sentences in ((N_("This no longer applies then:"), old), (N_("This applies from then on:"), new)):
         if sentences:
             yield from (w.text(heading), Bullets(sentences))
+    if changes := difference(evidence.policy, evidence.announced.policy):
+        head = (N_("Parameter"), N_("Present value"), N_("New value"), N_("Meaning"))
+        rows = [
+            [path, now or UNKNOWN, then or UNKNOWN, w.gettext(summary(meaning))] for path, now, then, meaning in changes
+        ]
+        yield TableBlock("", [*map(w.gettext, head)], rows, (0, 1, 2, 3))
 
 
 def _monitoring(w: Words) -> Iterator[Block]:
@@ -127,21 +154,43 @@ def _monitoring(w: Words) -> Iterator[Block]:
 def _parameters(figures: Notice, policy: policy_pb.Policy, w: Words) -> Iterator[Block]:
     if figures.terms:
         yield w.text(_MEASURED, compared=w.number(figures.compared))
-        head = (N_("Parameter"), N_("Weight in the policy"), N_("Measured importance"), N_("Decisive in"))
-        yield TableBlock("", [*map(w.gettext, head)], [_term(term, policy, w) for term in figures.terms])
+        head = (N_("Parameter"), N_("Weight in rounds"), N_("Measured importance"), N_("Decisive in"))
+        yield TableBlock("", [*map(w.gettext, head)], [_term(term, weights_of(policy), w) for term in figures.terms])
         yield w.text(_PASSED_OVER, share=w.percent(figures.cheapest_passed_over / figures.compared))
     else:
         yield w.text(_NOT_MEASURED)
+    if costs := cost_sentences(policy, w.market):
+        yield Bullets(costs)
     yield from w.shares(N_("Why couriers were left out before the comparison"), FILTERS, figures.filters)
     yield from (w.text(N_("These rules also apply to offers:")), Bullets(offer_sentences(policy, w.market)))
+
+
+def _term(term: Term, weights: Weights, w: Words) -> list[str]:
+    weight = quantities.number(weights.of(term.name), w.market)
+    if term.name == "overdue" and weights.late:
+        late = quantities.number(weights.late, w.market)
+        weight = w.gettext("{weight}, and {seconds} s a stop", weight=weight, seconds=late)
+    elif term.name == "detour" and weights.slower != weights.detour:
+        slower = quantities.number(weights.slower, w.market)
+        weight = w.gettext("{weight}; slower vehicle: {slower}", weight=weight, slower=slower)
+    return [
+        w.market.gettext(COST_TERMS[term.name].words),
+        weight,
+        w.percent(term.share, 1),
+        w.percent(term.decisive, 1),
+    ]
+
+
+def _pay(figures: Notice, evidence: Evidence, w: Words) -> Iterator[Block]:
+    if rules := pay_sentences(evidence.policy, w.market, is_mixed=evidence.is_mixed):
+        yield Bullets(rules)
     yield from w.pay_chart(figures.pay)
 
 
-def _term(term: Term, policy: policy_pb.Policy, w: Words) -> list[str]:
-    measured = w.percent(term.share, 1), w.percent(term.decisive, 1)
-    if term.name in _TERMS:
-        return [w.of(_TERMS, term.name), UNKNOWN, *measured]
-    return [w.market.gettext(TERMS[term.name]), w.number(getattr(policy.matching.weights, term.name), 2), *measured]
+def _all_parameters(policy: policy_pb.Policy, w: Words) -> Block:
+    head = (N_("Parameter"), N_("Value"), N_("Meaning"))
+    rows = [(row.path, row.value, w.gettext(summary(row.meaning))) for row in parameters(policy)]
+    return TableBlock("", [*map(w.gettext, head)], rows, (0, 1, 2))
 
 
 def _grounds(policy: policy_pb.Policy, w: Words) -> Iterator[Block]:

@@ -10,7 +10,14 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.explain.guarantees import guarantees
-from dispatcher.explain.notice import changed_sentences, offer_sentences, short_notice, standing_rule_sentences
+from dispatcher.explain.notice import (
+    changed_sentences,
+    cost_sentences,
+    offer_sentences,
+    pay_sentences,
+    short_notice,
+    standing_rule_sentences,
+)
 from dispatcher.explain.wording import CATALOGUE
 from gig.v1 import policy_pb2 as pb
 
@@ -31,9 +38,9 @@ def test_each_preset_has_twelve_paragraphs_with_its_floors_and_the_same_numbers_
     english, translated = short_notice(chosen), short_notice(chosen, language)
     assert len(english) == 12
     assert all(sentence in " ".join(english) for sentence in guarantees(chosen))
-    for one, other in zip(
-        english + offer_sentences(chosen), translated + offer_sentences(chosen, language), strict=True
-    ):
+    for more in cost_sentences, offer_sentences, pay_sentences:
+        english, translated = english + more(chosen), translated + more(chosen, language)
+    for one, other in zip(english, translated, strict=True):
         assert one != other
         assert digits(one) == digits(other)
 
@@ -51,9 +58,9 @@ def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
     ("change", "ends", "begins"),
     [
         ('remove = ["privacy"]', "removed after 365 days", "kept without a time limit"),
-        ('matching.solver = "SOLVER_GREEDY_NEAREST"', "It mainly compares", "nearest free courier"),
-        ('matching.matcher = "ours:choose"', "It mainly compares", "own algorithm ours:choose"),
-        ("matching.weights.courier_waiting = 2.0", "down: your time to", "down: how long you have been without"),
+        ('matching.solver = "SOLVER_GREEDY_NEAREST"', "These times count", "nearest free courier"),
+        ('matching.matcher = "ours:choose"', "These times count", "own algorithm ours:choose"),
+        ("matching.weights.courier_waiting = 2.0", "without a job × -0.05", "without a job × -2"),
         ("floor.per_online_hour = 2300", "No pay is guaranteed", "at least $23.00 for each hour online"),
         (
             'pays = [{ kind = "JOB_KIND_RIDE", base = 1 }, { kind = "JOB_KIND_DELIVERY", minimum = 7 }]',

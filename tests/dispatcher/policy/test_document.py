@@ -33,9 +33,9 @@ def test_the_presets_name_their_sources(name) -> None:
         assert row.parameter in markdown(chosen)
 
 
-def test_weights_are_listed_with_their_share() -> None:
-    text = markdown(policy.load("plain"))
-    assert "| `pickup_time` | 1 | 31% |" in text
+def test_weights_are_listed_as_rounds_use_them() -> None:
+    text = markdown(policy.load("delivery"))
+    assert "extra driving × 0.47" in text
     assert "Only a named human can restrict or end your account" in text
 
 

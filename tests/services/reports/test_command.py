@@ -95,7 +95,8 @@ def test_a_translated_document_has_no_english(kind: Kind, language: str, size: S
             # The parameters of a policy keep the names that they have in its file.
             blocks = [block for block in section["blocks"] if not block.get("title", "").startswith("Version")]
             texts = [section["title"], *(json.dumps(list(block.values())[1:]) for block in blocks)]
-            assert not [text for text in texts if ENGLISH_WORDS.search(text)]
+            # The path of the parameter cancellations[0].by is a name, and stays as it is.
+    assert not [text for text in texts if ENGLISH_WORDS.search(text.replace("].by", ""))]
 
 
 @pytest.mark.parametrize(

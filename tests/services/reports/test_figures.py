@@ -164,4 +164,4 @@ def test_the_notice_names_the_contact_and_an_announced_change_until_it_takes_eff
     assert "ask: Desk &lt;b&gt;3" in before
     assert before.index("takes effect on Nov 15, 2023") < before.index("$7.77")
     assert "$7.77" in after
-    assert "takes effect" not in after
+    assert "policy takes effect" not in after

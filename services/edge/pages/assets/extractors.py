@@ -12,7 +12,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
-from matching.edges.costs import TERMS
 from services.calls.caller import ROLES
 
 # What an extractor of Babel yields: the line, the function, its arguments, and comments.
@@ -45,7 +44,6 @@ def names(*_arguments: object, **_options: object) -> Iterator[Found]:
     found = [
         *(choice_text(enum, number) for enum in _ENUMS for number in enum.values() if number),
         *(measure.name for measure in CATALOGUE),
-        *(term.replace("_", " ") for term in TERMS),
         *_PARTS_OF_MEASURES,
         *_INPUTS,
         *_RULES,

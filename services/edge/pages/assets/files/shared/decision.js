@@ -34,12 +34,19 @@ function valued(input) {
 
 const inSeconds = (cost) => `${number(Number(cost ?? 0) / 1000)} s`;
 
-function inputs(rows) {
+/** Return the words for an input or a cost term. Terms have the same words as in the notice to couriers. */
+function labelOf(path, labels = []) {
+  const label = labels.find((one) => path === one.name || path === `cost.${one.name}`)?.label;
+  if (!label) return words(path);
+  return path.startsWith("cost.") ? `${words("cost")} – ${label}` : label;
+}
+
+function inputs(rows, labels) {
   return rows?.length
     ? table(
         gettext("Inputs"),
         [gettext("input"), [gettext("value"), "number"]],
-        rows.map((row) => [words(row.name), [valued(row), "number"]]),
+        rows.map((row) => [labelOf(row.name, labels), [valued(row), "number"]]),
       )
     : null;
 }
@@ -50,14 +57,14 @@ const courierOf = ({ courierId }) =>
 const chosenFor = (id) =>
   jobNumber(id) ? gettext("chosen for {job}", { job: jobNumber(id) }) : gettext("chosen for another job");
 
-function reason(offer) {
+function reason(offer, labels) {
   const why = offer?.reason;
   if (!why) return [];
   const terms = table(
     gettext("Cost of this pair, in seconds of pickup time"),
     [gettext("term"), [gettext("cost"), "number"]],
     [
-      ...(why.terms ?? []).map((term) => [words(term.name), [inSeconds(term.cost), "number"]]),
+      ...(why.terms ?? []).map((term) => [labelOf(term.name, labels), [inSeconds(term.cost), "number"]]),
       [gettext("total"), [inSeconds(why.cost), "number"]],
     ],
   );
@@ -125,8 +132,8 @@ export function explained(decision) {
   return [
     decision.sentence ? el("p", { class: "sentence" }, ...withQuotations(decision.sentence)) : null,
     factList(facts),
-    ...reason(offered),
-    inputs(decision.inputs),
+    ...reason(offered, decision.termLabels),
+    inputs(decision.inputs, decision.termLabels),
     priced(gettext("Fare"), decision.fare),
     priced(gettext("Pay"), decision.pay),
     contested(decision.review),

@@ -1,0 +1,49 @@
+"""The terms that follow from several parameters of a policy. The market applies them, and the notice states them."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.terms import Weights
+
+# --- Costs
+
+
+def weights_of(policy: policy_pb.Policy) -> Weights:
+    """Return the weights that rounds use under a policy."""
+    return applied_weights(policy.matching.weights, pays_driving(policy))
+
+
+def applied_weights(stated: policy_pb.CostWeights, is_driving_paid: bool) -> Weights:
+    """Return the weights that rounds use. Extra driving counts more if couriers bear its cost."""
+    weights = {field.name: getattr(stated, field.name) for field in fields(Weights)}
+    if not is_driving_paid:
+        weights["deadhead"] += stated.unpaid_driving
+    return Weights(**weights)
+
+
+def pays_driving(policy: policy_pb.Policy) -> bool:
+    """Return whether a pay floor covers the time of the drive to a pickup."""
+    return bool(policy.floor.per_online_hour or policy.floor.engaged.per_hour)
+
+
+# --- Waiting for goods
+
+# Goods that are not ready this long after the market's estimate are late, and their client pays for further waiting.
+ESTIMATE_HOLDS_US = 1800 * SECOND
+
+
+def estimates_meals(policy: policy_pb.Policy, kind: types_pb.JobKind) -> bool:
+    """Return whether the market estimates when a meal is ready, for a job of this kind that states no time."""
+    return kind == types_pb.JOB_KIND_DELIVERY and policy.jobs.estimates.HasField("preparation")
+
+
+def pay_for_estimate(tariff: policy_pb.Tariff) -> policy_pb.Tariff:
+    """Return the tariff for a wait that the market's own estimate has caused. It has no free minutes."""
+    own = copied(tariff)
+    own.ClearField("waiting_free")
+    return own

@@ -1,0 +1,50 @@
+"""Find where a policy falls short of Directive (EU) 2024/2831, as far as its parameters show."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import SECOND, span
+from dispatcher.languages import N_
+from dispatcher.policy.defaults import REPLY_WITHIN_S
+from gig.v1 import policy_pb2 as policy_pb
+
+
+def shortfalls(policy: policy_pb.Policy) -> list[str]:
+    """Return an untranslated warning for each shortfall, with the article and the parameter."""
+    checks = (
+        (
+            bool(policy.matching.matcher),
+            N_(
+                "Article 9(1)(b)(iii) requires the main parameters of decisions, but the program does not know those "
+                "of the algorithm in matching.matcher. The operator must attach them."
+            ),
+        ),
+        (
+            not span(policy.notice_period),
+            N_(
+                "Article 9(3) requires information before a change, but this policy can change at once. The operator "
+                "should set notice_period."
+            ),
+        ),
+        (
+            not policy.notice.contact.strip(" ."),
+            N_(
+                "Article 11(1) requires a contact person, but this policy names none. The operator should set "
+                "notice.contact."
+            ),
+        ),
+        (
+            span(policy.reviews.answer_within) > REPLY_WITHIN_S * SECOND,
+            N_(
+                "Article 11(2) requires a reply within two weeks, but this policy allows longer. The operator should "
+                "shorten reviews.answer_within."
+            ),
+        ),
+        (
+            not policy.reviews.compensation_limit_minor_units,
+            N_(
+                "Article 11(3) requires compensation if a decision cannot be corrected, but reviewers can award none. "
+                "The operator should set reviews.compensation_limit_minor_units."
+            ),
+        ),
+    )
+    return [message for falls_short, message in checks if falls_short]
