@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 from dispatcher.log.tree.merkle import ProofError
 
 ED25519, KEY_ID_BYTES = b"\1", 4
-_CHECKPOINT = re.compile(r"(.+)\n([1-9][0-9]{0,17})\n([A-Za-z0-9+/]{43}=)\n")
+_CHECKPOINT = re.compile(r"(.+)\n([1-9][0-9]{0,17})\n([A-Za-z0-9+/]{43}=)\n(?:.+\n)*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ def open_note(note: str, verifier_key: str) -> str:
 
 def open_checkpoint(note: str, verifier_key: str) -> Checkpoint:
     """Return the content of a signed checkpoint. Raise ProofError unless it is one of this key's log."""
-    match = _CHECKPOINT.match(open_note(note, verifier_key))
+    match = _CHECKPOINT.fullmatch(open_note(note, verifier_key))
     if match is None or match[1] != verifier_key.partition("+")[0]:
         raise ProofError("the signed text is not a checkpoint of this log")
     return Checkpoint(match[1], int(match[2]), b64decode(match[3]))

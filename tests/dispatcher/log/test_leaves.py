@@ -20,6 +20,7 @@ from dispatcher.log.privacy import old_positions
 from dispatcher.log.tree.leaves import UNSEALED, LogTree
 from gig.v1.events_pb2 import Event
 from tests.support.fuzz.contract import FieldPath, paths_of
+from tests.support.logs import busy_events
 
 PEOPLE = ("ann", "bo", "opening")
 PATHS = list(paths_of(Event.DESCRIPTOR))
@@ -116,3 +117,13 @@ def test_nobody_can_guess_a_leaf_without_the_secret() -> None:
     for event in later:
         ours, theirs = one.add(event).leaf, other.add(event).leaf
         assert all(ours[at : at + 32] not in theirs for at in range(9, len(ours), 32))
+
+
+def test_a_busy_log_keeps_its_root_when_its_positions_are_rounded_and_removed(size) -> None:
+    events = busy_events(size)
+    before = root(events)
+    for rounding in (old_positions.coarse(2), old_positions.removed):
+        rewriter = old_positions.PositionRewriter(rounding, old_positions.LoggedPositions(), {})
+        for event in events:
+            rewriter.rewrite(event)
+        assert root(events) == before

@@ -119,7 +119,7 @@ async def test_checkpoints_hold_after_retention_and_a_restart(coop, pool) -> Non
         await witness.look(again)
 
 
-async def test_a_long_log_is_sealed_in_batches_while_callers_are_told_to_wait(coop, monkeypatch) -> None:
+async def test_a_long_log_is_sealed_in_batches_while_callers_are_asked_to_wait(coop, monkeypatch) -> None:
     monkeypatch.setattr(stored, "SEAL_BATCH", 3)
     async with coop() as here:
         await here.serve()
