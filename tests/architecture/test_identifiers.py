@@ -15,6 +15,11 @@ TAKES_APART = frozenset(
 APP = "a request_id, which an app chooses for its own calls and nobody takes apart"
 # (file, expression) -> why this one is safe.
 ALLOWED = {
+    ("dispatcher/log/tree/leaves.py", "f'gig-dispatch/{market_id}'"): "one id after a constant",
+    (
+        "dispatcher/log/tree/checkpoints.py",
+        "f'{name}+{self._key_id.hex()}+{b64encode(public).decode()}'",
+    ): "the form of signed notes; a market's id holds no plus",
     (
         "services/edge/pages/redirects.py",
         "f\"{quote(client_id, safe='')}:{quote(secret, safe='')}\"",
