@@ -93,6 +93,11 @@ def local_us(at_us: int, zone: tzinfo) -> int:
     return at_us + int(offset.total_seconds()) * SECOND
 
 
+def local_day(at_us: int, zone: tzinfo) -> date:
+    """Return the local date."""
+    return datetime.fromtimestamp(at_us // SECOND, zone).date()
+
+
 def hour_of_day(at_us: int, zone: tzinfo) -> int:
     """Return the local hour, 0 to 23."""
     return datetime.fromtimestamp(at_us // SECOND, zone).hour
@@ -108,16 +113,14 @@ def day_start_us(day: date, zone: tzinfo) -> int:
     return int(datetime.combine(day, time(), zone).timestamp()) * SECOND
 
 
-def period_around(at_us: int, length_us: int, zone: tzinfo) -> tuple[int, int]:
+def period_around(at_us: int, length_us: int, zone: tzinfo, first_us: int = FIRST_MONDAY_US) -> tuple[int, int]:
     """Return the start and the end of the period that contains a time. The end is always after that time.
 
     Periods have the length ``length_us`` on the local clock. So days and weeks end at local midnight, and a period is
-    shorter or longer if the clocks change in it.
+    shorter or longer if the clocks change in it. ``first_us``: what the local clock shows when one of them begins.
     """
     shown_us = local_us(at_us, zone)
-    start = datetime(1970, 1, 1, tzinfo=zone) + timedelta(
-        microseconds=shown_us - (shown_us - FIRST_MONDAY_US) % length_us
-    )
+    start = datetime(1970, 1, 1, tzinfo=zone) + timedelta(microseconds=shown_us - (shown_us - first_us) % length_us)
     end = start + timedelta(microseconds=length_us)
     if _market_us(end) <= at_us:  # the clocks were set back, and show this time again
         end = end.replace(fold=1)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import date
 
 from dispatcher.core.formatting import choice_text
-from dispatcher.core.times import HOUR_US, SECOND, WEEK_US, span
+from dispatcher.core.times import HOUR_US
 from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import amount
+from dispatcher.money import floors
 from dispatcher.money.tariffs import BASIS_POINTS
 from dispatcher.money.wages import LONG_SHIFT_US
 from gig.v1 import policy_pb2 as policy_pb
@@ -19,22 +21,31 @@ _PERIODS = (
     (86_400, N_("Every day"), N_("Every {count} days")),
     (3_600, N_("Every hour"), N_("Every {count} hours")),
 )
+_SHIFT = {
+    floors.ONLINE: N_("A shift pays at least {rates} online."),
+    floors.PLANNED: N_("A shift pays at least {rates} online until its planned end."),
+}
+_PAY_PERIOD = {
+    floors.ONLINE: N_("{period}, the time online pays at least {rates}."),
+    floors.ENGAGED: N_("{period}, the time from acceptance to completion pays at least {rates}."),
+    floors.TRIP: N_("{period}, the time from pickup to completion pays at least {rates}."),
+}
 
 
-def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH) -> Iterator[str]:
-    """Yield one sentence for each pay floor of the policy that can add to a courier's pay."""
-    floor, currency = policy.floor, policy.currency_code
-    if floor.per_online_hour:
-        if floor.planned_hours_only:
-            message = N_("A shift pays at least {amount} for each hour online until its planned end.")
-        else:
-            message = N_("A shift pays at least {amount} for each hour online.")
-        yield language.gettext(message, amount=amount(floor.per_online_hour, currency, language))
-    if floor.engaged.per_hour or floor.engaged.per_mile_thousandths:
-        yield _engaged_sentence(floor.engaged, currency, language)
-    for row in floor.per_job:
-        if row.per_mile_thousandths or row.per_minute_thousandths or row.minimum:
-            yield _job_sentence(row, currency, language)
+def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> Iterator[str]:
+    """Yield a sentence for each pay floor that can add to a courier's pay, and for each change of its rates.
+
+    ``today``: a day (ISO 8601), to leave out the rates that were replaced by then.
+    """
+    for floor in policy.floors:
+        for day, terms in floors.terms_from(floor, today).items():
+            if rates := _rates_text(terms, policy.currency_code, language):
+                text = _floor_sentence(floor, rates, policy.pay_period, language)
+                since = day != today and language.date(date.fromisoformat(day), "long")
+                yield language.gettext("From {day}: {rule}", day=since, rule=text) if since else text
+    if policy.pay_period.first_day:
+        first = language.date(date.fromisoformat(policy.pay_period.first_day), "long")
+        yield language.gettext("Pay periods are counted from {day}.", day=first)
 
 
 def wage_sentences(wage: int, currency: str, language: Language = ENGLISH) -> list[str]:
@@ -64,37 +75,46 @@ def comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENG
     return text + " " + language.gettext("The comparison adds nothing to pay.") if policy.work.floor_per_hour else text
 
 
-def _engaged_sentence(floor: policy_pb.EngagedFloor, currency: str, language: Language) -> str:
-    hourly = amount(floor.per_hour, currency, language)
-    if floor.share_basis_points != BASIS_POINTS:
-        share = quantities.percent(floor.share_basis_points / 100, language)
+def _rates_text(terms: floors.Terms, currency: str, language: Language) -> str:
+    hourly = amount(terms.per_hour, currency, language)
+    if terms.share_basis_points != BASIS_POINTS:
+        share = quantities.percent(terms.share_basis_points / 100, language)
         hourly = language.gettext("{share} of {amount}", share=share, amount=hourly)
-    parts = [language.gettext("{amount} for each hour", amount=hourly)] if floor.per_hour else []
-    if floor.per_mile_thousandths:
-        rate = quantities.rate(floor.per_mile_thousandths, currency, language)
-        parts.append(language.gettext("{amount} for each mile", amount=rate))
-    period = _period_text((span(floor.period) or WEEK_US) // SECOND, language)
-    rates = language.gettext(" plus ").join(parts)
-    return language.gettext(
-        "{period}, the time from acceptance to completion pays at least {rates}.", period=period, rates=rates
-    )
-
-
-def _job_sentence(row: policy_pb.JobFloor, currency: str, language: Language) -> str:
-    rates = ((row.per_mile_thousandths, N_("{amount} a mile")), (row.per_minute_thousandths, N_("{amount} a minute")))
-    text = language.gettext(" plus ").join(
-        language.gettext(message, amount=quantities.rate(rate, currency, language)) for rate, message in rates if rate
-    )
-    if text and row.utilisation_basis_points != BASIS_POINTS:
-        share = quantities.percent(row.utilisation_basis_points / 100, language)
+    parts = [language.gettext("{amount} for each hour", amount=hourly)] if terms.per_hour else []
+    parts += [
+        language.gettext(message, amount=quantities.rate(rate, currency, language))
+        for rate, message in (
+            (terms.per_mile_thousandths, N_("{amount} a mile")),
+            (terms.per_km_thousandths, N_("{amount} a kilometre")),
+            (terms.per_minute_thousandths, N_("{amount} a minute")),
+        )
+        if rate
+    ]
+    text = language.gettext(" plus ").join(parts)
+    if text and terms.utilisation_basis_points != BASIS_POINTS:
+        share = quantities.percent(terms.utilisation_basis_points / 100, language)
         text = language.gettext("({rates}), divided by {share}", rates=text, share=share)
-    if row.minimum:
-        least = amount(row.minimum, currency, language)
-        text = language.gettext("{rates}, and at least {amount}", rates=text, amount=least) if text else least
-    if not row.kind:
-        return language.gettext("Each job pays at least {rates}.", rates=text)
-    kind = language.gettext(choice_text(types_pb.JobKind, row.kind))
-    return language.gettext("Each {kind} pays at least {rates}.", kind=kind, rates=text)
+    least = amount(terms.minimum, currency, language) if terms.minimum else ""
+    return (
+        language.gettext("{rates}, and at least {amount}", rates=text, amount=least)
+        if text and least
+        else text or least
+    )
+
+
+def _floor_sentence(floor: policy_pb.PayFloor, rates: str, period: policy_pb.PayPeriod, language: Language) -> str:
+    if floor.settled == floors.SHIFT:
+        return language.gettext(_SHIFT[floor.counts], rates=rates)
+    if floor.settled == floors.PAY_PERIOD:
+        seconds = period.length.seconds
+        every = _period_text(seconds, language) if seconds else language.gettext("Every calendar month")
+        return language.gettext(_PAY_PERIOD[floor.counts], period=every, rates=rates)
+    if floor.counts == floors.ENGAGED:
+        rates = language.gettext("{rates}, counted from acceptance", rates=rates)
+    if not floor.kind:
+        return language.gettext("Each job pays at least {rates}.", rates=rates)
+    kind = language.gettext(choice_text(types_pb.JobKind, floor.kind))
+    return language.gettext("Each {kind} pays at least {rates}.", kind=kind, rates=rates)
 
 
 def _period_text(seconds: int, language: Language) -> str:

@@ -25,9 +25,14 @@ from gig.v1 import types_pb2 as types_pb
 from matching.terms import COST_TERMS
 
 
-def short_notice(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
-    """Return the notice as short paragraphs, one for each topic. ``is_mixed``: describe both ways of pay."""
-    return [" ".join(sentences) for sentences in _topics(policy, language, is_mixed)]
+def short_notice(
+    policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False, today: str = ""
+) -> list[str]:
+    """Return the notice as short paragraphs, one for each topic.
+
+    ``is_mixed``: describe both ways of pay. ``today``: as in ``guarantees``.
+    """
+    return [" ".join(sentences) for sentences in _topics(policy, language, is_mixed, today)]
 
 
 def changed_sentences(
@@ -50,7 +55,7 @@ def changed_sentences(
     return [sentence for sentence in old if sentence not in new], [sentence for sentence in new if sentence not in old]
 
 
-def _topics(policy: pb.Policy, language: Language, is_mixed: bool) -> list[list[str]]:
+def _topics(policy: pb.Policy, language: Language, is_mixed: bool, today: str = "") -> list[list[str]]:
     automated = N_(
         "The system decides by itself who gets an offer, what a job pays, who is at fault for a cancellation, and "
         "which ratings count."
@@ -63,7 +68,7 @@ def _topics(policy: pb.Policy, language: Language, is_mixed: bool) -> list[list[
     hourly = wage_sentences(policy.employment.hourly_wage, policy.currency_code, language)
     by_job = [
         [sentence for tariff in policy.pays for sentence in _pay(tariff, policy, language)],
-        [*guarantees(policy, language)] or [language.gettext("No pay is guaranteed beyond that of each job.")],
+        [*guarantees(policy, language, today)] or [language.gettext("No pay is guaranteed beyond that of each job.")],
     ]
     pay = [hourly] if hourly else by_job
     if is_mixed:

@@ -61,6 +61,16 @@ SENTENCES = complete(
         pb.REASON_CODE_SHARE_OF_FEE: N_("{share} of the client's cancellation fee of {amount}"),
         pb.REASON_CODE_EXPENSE: "{word}",
         pb.REASON_CODE_EXPENSE_REFUNDED: N_("{word}, refunded by the client"),
+        pb.REASON_CODE_FLOOR_ONLINE: N_("hourly guarantee: {rule} online"),
+        pb.REASON_CODE_FLOOR_ENGAGED: N_("guarantee for engaged time: {rule}"),
+        pb.REASON_CODE_FLOOR_TRIP: N_("trip guarantee: {rule}"),
+        pb.REASON_CODE_FOR_HOURS: "{rate}/h × {duration}",
+        pb.REASON_CODE_FOR_MILES: N_("{rate}/mile × {miles} miles"),
+        pb.REASON_CODE_FOR_KM: "{rate}/km × {distance}",
+        pb.REASON_CODE_FOR_MINUTES: "{rate}/min × {duration}",
+        pb.REASON_CODE_TIMES_SHARE: "{share} × {rule}",
+        pb.REASON_CODE_SUM: "{rule} + {other}",
+        pb.REASON_CODE_BY_UTILISATION: N_("({rule}) / {share} utilisation"),
         pb.REASON_CODE_HOURLY_FLOOR: N_("hourly guarantee: {rate}/h × {duration} online"),
         pb.REASON_CODE_ENGAGED_FLOOR: N_(
             "guarantee for engaged time: {share} × {per_hour}/h × {duration} + {per_mile}/mile × {miles} miles"

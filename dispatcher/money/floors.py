@@ -2,96 +2,114 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from datetime import tzinfo
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import UTC, date, timedelta, tzinfo
 from fractions import Fraction
+from functools import reduce
 
 from dispatcher.core.reasons import Value, money_value, nested, reason
-from dispatcher.core.time_zones import period_around
-from dispatcher.core.times import SECOND, WEEK_US, span
+from dispatcher.core.time_zones import FIRST_MONDAY_US, day_start_us, local_day, period_around
+from dispatcher.core.times import SECOND, span
 from dispatcher.money.tariffs import BASIS_POINTS, capped, rounded
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
 
 METRES_PER_MILE = Fraction(1_609_344, 1000)
+AMOUNTS = ("per_hour", "per_mile_thousandths", "per_km_thousandths", "per_minute_thousandths", "minimum")
+ONLINE, PLANNED = policy_pb.COUNTED_WORK_ONLINE, policy_pb.COUNTED_WORK_PLANNED
+ENGAGED, TRIP = policy_pb.COUNTED_WORK_ENGAGED, policy_pb.COUNTED_WORK_TRIP
+JOB, SHIFT, PAY_PERIOD = policy_pb.SETTLED_BY_JOB, policy_pb.SETTLED_BY_SHIFT, policy_pb.SETTLED_BY_PAY_PERIOD
+
+# The microseconds and the metres of a job, a shift or a pay period, by what counts.
+Work = Mapping[policy_pb.CountedWork, tuple[int, int]]
 
 
-def online_due(per_online_hour: int, seconds: int) -> int:
-    """Return the floor of a shift in minor units: the hourly amount x hours online."""
-    return rounded(per_online_hour * seconds, 3600)
+@dataclass(frozen=True, slots=True)
+class Terms:
+    """A floor with the rates of one day. The fields are those of PayFloor and FloorRate."""
+
+    counts: policy_pb.CountedWork
+    per_hour: int = 0
+    per_mile_thousandths: int = 0
+    per_km_thousandths: int = 0
+    per_minute_thousandths: int = 0
+    minimum: int = 0
+    share_basis_points: int = BASIS_POINTS
+    utilisation_basis_points: int = BASIS_POINTS
+
+    def due(self, time_us: int, metres: int) -> int:
+        """Return the floor for the whole seconds of a time and for a distance, in minor units, rounded once.
+
+        Dividing by utilisation, the share of time with a passenger, pays for the time without one (35 RCNY 59D-22).
+        """
+        hourly = Fraction(self.per_hour * self.share_basis_points + 600 * self.per_minute_thousandths, BASIS_POINTS)
+        per_metre = (self.per_mile_thousandths / METRES_PER_MILE + Fraction(self.per_km_thousandths, 1000)) / 1000
+        amount = hourly * (time_us // SECOND) / 3600 + per_metre * metres
+        return max(
+            rounded(amount.numerator * BASIS_POINTS, amount.denominator * self.utilisation_basis_points), self.minimum
+        )
 
 
-def engaged_due(floor: policy_pb.EngagedFloor, seconds: int, metres: int) -> int:
-    """Return the floor of a pay period in minor units: share x hourly wage x engaged hours + rate x engaged miles.
-
-    California Business and Professions Code 7453 (Proposition 22) has this form, with a share of 120 %.
-    """
-    hours = Fraction(floor.per_hour * floor.share_basis_points * seconds, BASIS_POINTS * 3600)
-    return _nearest(hours + Fraction(floor.per_mile_thousandths * metres, 1000) / METRES_PER_MILE)
+def rates_on(floor: policy_pb.PayFloor, day: str) -> dict[str, policy_pb.FloorRate]:
+    """Return the latest row that has begun by a day (ISO 8601), for each amount that has one."""
+    begun = sorted((rate for rate in floor.rates if rate.first_day <= day), key=lambda rate: rate.first_day)
+    return {name: rate for rate in begun for name in AMOUNTS if rate.HasField(name)}
 
 
-def job_due(floor: policy_pb.JobFloor, seconds: int, metres: int) -> int:
-    """Return the floor of a job in minor units: (per mile x miles + per minute x minutes) / utilisation.
-
-    It is at least the minimum. New York City's pay rules for app drivers (35 RCNY 59D-22) have this form: dividing by
-    utilisation (the share of time with a passenger) pays for the time without a passenger.
-    """
-    miles = Fraction(floor.per_mile_thousandths * metres, 1000) / METRES_PER_MILE
-    minutes = Fraction(floor.per_minute_thousandths * seconds, 60_000)
-    return max(_nearest((miles + minutes) * BASIS_POINTS / floor.utilisation_basis_points), floor.minimum)
-
-
-def online_hour(per_online_hour: int, online_us: int, earned: int, currency: str) -> types_pb.PriceLine | None:
-    """Return the line that raises a shift to ``per_online_hour`` x hours online, or None if more was earned.
-
-    ``per_online_hour``, ``earned``: minor units.
-    """
-    seconds = online_us // SECOND
-    why = reason(types_pb.REASON_CODE_HOURLY_FLOOR, money_value(per_online_hour, currency), Value(seconds=seconds))
-    return _line(online_due(per_online_hour, seconds), earned, why, currency)
-
-
-def engaged(
-    floor: policy_pb.EngagedFloor, engaged_us: int, metres: int, earned: int, currency: str
-) -> types_pb.PriceLine | None:
-    """Return the line that raises a pay period to its floor, or None if more was earned."""
-    seconds, miles = engaged_us // SECOND, metres / METRES_PER_MILE
-    why = reason(
-        types_pb.REASON_CODE_ENGAGED_FLOOR,
-        Value(basis_points=floor.share_basis_points),
-        money_value(floor.per_hour, currency),
-        Value(seconds=seconds),
-        Value(thousandths=floor.per_mile_thousandths, currency_code=currency),
-        Value(miles=float(miles)),
+def terms_on(floor: policy_pb.PayFloor, day: str) -> Terms:
+    """Return the terms of a floor on a day (ISO 8601)."""
+    return Terms(
+        floor.counts,
+        share_basis_points=floor.share_basis_points or BASIS_POINTS,
+        utilisation_basis_points=floor.utilisation_basis_points or BASIS_POINTS,
+        **{name: getattr(rate, name) for name, rate in rates_on(floor, day).items()},
     )
-    return _line(engaged_due(floor, seconds, metres), earned, why, currency)
 
 
-def job(floor: policy_pb.JobFloor, metres: int, trip_us: int, earned: int, currency: str) -> types_pb.PriceLine | None:
-    """Return the line that raises the pay of a job to its floor, or None if the pay is higher."""
-    seconds, miles = trip_us // SECOND, metres / METRES_PER_MILE
-    why = reason(
-        types_pb.REASON_CODE_JOB_FLOOR,
-        Value(thousandths=floor.per_mile_thousandths, currency_code=currency),
-        Value(miles=float(miles)),
-        Value(thousandths=floor.per_minute_thousandths, currency_code=currency),
-        Value(seconds=seconds),
-        Value(basis_points=floor.utilisation_basis_points),
-    )
-    if floor.minimum:
-        why = reason(types_pb.REASON_CODE_AT_LEAST, nested(why), money_value(floor.minimum, currency))
-    return _line(job_due(floor, seconds, metres), earned, why, currency)
+def terms_from(floor: policy_pb.PayFloor, first: str, last: str = str(date.max)) -> dict[str, Terms]:
+    """Return the terms of the day ``first``, and of each day up to ``last`` on which a rate changes, by day."""
+    days = {max(rate.first_day, first) for rate in floor.rates if rate.first_day <= last}
+    return {day: terms_on(floor, day) for day in sorted(days)}
 
 
-def highest(top_ups: Iterable[types_pb.PriceLine | None]) -> types_pb.PriceLine | None:
-    """Return the highest top-up, or None if there is none. In a tie, the first wins."""
-    return max((line for line in top_ups if line is not None), key=lambda line: line.minor_units, default=None)
+def terms_between(floors: Iterable[policy_pb.PayFloor], start_us: int, end_us: int, zone: tzinfo) -> list[Terms]:
+    """Return all terms that some floors have at any time from a start to an end."""
+    return [
+        terms
+        for floor in floors
+        for terms in terms_from(floor, str(local_day(start_us, zone)), str(local_day(end_us, zone))).values()
+    ]
 
 
-def pay_period(floor: policy_pb.EngagedFloor, at_us: int, zone: tzinfo) -> tuple[int, int]:
-    """Return the start and the end of the pay period that contains a time. Without a length, a period is a week."""
-    return period_around(at_us, max(span(floor.period), 0) or WEEK_US, zone)
+def settled_by(settled: policy_pb.SettledBy, *policies: policy_pb.Policy) -> list[policy_pb.PayFloor]:
+    """Return the floors of some policies for each job, each shift or each pay period."""
+    return [floor for policy in policies for floor in policy.floors[:] if floor.settled == settled]
+
+
+def highest(terms: Iterable[Terms], work: Work) -> int:
+    """Return the highest floor for some work in minor units, or 0 without terms."""
+    return max((one.due(*work[one.counts]) for one in terms), default=0)
+
+
+def top_up(terms: Iterable[Terms], work: Work, earned: int, currency: str) -> types_pb.PriceLine | None:
+    """Return the line that raises ``earned`` minor units to the highest floor, or None. In a tie, the first wins."""
+    due, best = max(((one.due(*work[one.counts]), one) for one in terms), key=lambda pair: pair[0], default=(0, None))
+    if best is None or due <= earned:
+        return None
+    why = less_earned(_arithmetic(best, *work[best.counts], currency), earned, currency)
+    amount, why = capped(due - earned, why, currency)
+    return types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_TOP_UP, minor_units=amount, why=why)
+
+
+def pay_period(period: policy_pb.PayPeriod, at_us: int, zone: tzinfo) -> tuple[int, int]:
+    """Return the start and the end of the pay period that contains a time."""
+    if span(period.length) > 0:
+        first_us = day_start_us(date.fromisoformat(period.first_day), UTC) if period.first_day else FIRST_MONDAY_US
+        return period_around(at_us, span(period.length), zone, first_us)
+    first = local_day(at_us, zone).replace(day=1)
+    return day_start_us(first, zone), day_start_us((first + timedelta(days=31)).replace(day=1), zone)
 
 
 def less_earned(why: Reason, earned: int, currency: str) -> Reason:
@@ -99,12 +117,30 @@ def less_earned(why: Reason, earned: int, currency: str) -> Reason:
     return reason(types_pb.REASON_CODE_LESS_EARNED, nested(why), money_value(earned, currency))
 
 
-def _line(guaranteed: int, earned: int, why: Reason, currency: str) -> types_pb.PriceLine | None:
-    if guaranteed <= earned:
-        return None
-    amount, why = capped(guaranteed - earned, less_earned(why, earned, currency), currency)
-    return types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_TOP_UP, minor_units=amount, why=why)
-
-
-def _nearest(amount: Fraction) -> int:
-    return rounded(amount.numerator, amount.denominator)
+def _arithmetic(terms: Terms, time_us: int, metres: int, currency: str) -> Reason:
+    """Return the reason that shows ``terms.due``, without the rates of 0."""
+    time = Value(seconds=time_us // SECOND)
+    wage = reason(types_pb.REASON_CODE_FOR_HOURS, money_value(terms.per_hour, currency), time)
+    if terms.share_basis_points != BASIS_POINTS:
+        wage = reason(types_pb.REASON_CODE_TIMES_SHARE, Value(basis_points=terms.share_basis_points), nested(wage))
+    others = [
+        reason(code, Value(thousandths=rate, currency_code=currency), quantity)
+        for code, rate, quantity in (
+            (types_pb.REASON_CODE_FOR_MILES, terms.per_mile_thousandths, Value(miles=float(metres / METRES_PER_MILE))),
+            (types_pb.REASON_CODE_FOR_KM, terms.per_km_thousandths, Value(metres=metres)),
+            (types_pb.REASON_CODE_FOR_MINUTES, terms.per_minute_thousandths, time),
+        )
+        if rate
+    ]
+    why = reduce(
+        lambda left, right: reason(types_pb.REASON_CODE_SUM, nested(left), nested(right)),
+        [wage, *others] if terms.per_hour or not others else others,
+    )
+    if terms.utilisation_basis_points != BASIS_POINTS:
+        why = reason(
+            types_pb.REASON_CODE_BY_UTILISATION, nested(why), Value(basis_points=terms.utilisation_basis_points)
+        )
+    if terms.minimum:
+        why = reason(types_pb.REASON_CODE_AT_LEAST, nested(why), money_value(terms.minimum, currency))
+    names = {ENGAGED: types_pb.REASON_CODE_FLOOR_ENGAGED, TRIP: types_pb.REASON_CODE_FLOOR_TRIP}
+    return reason(names.get(terms.counts, types_pb.REASON_CODE_FLOOR_ONLINE), nested(why))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Collection, Iterator
+from datetime import date
 from functools import cache
 from importlib import resources
 from operator import attrgetter
@@ -20,7 +21,8 @@ from dispatcher.core.times import micros, span
 from dispatcher.core.validation import Violation, violations_of
 from dispatcher.policy.defaults import fill_in, time_zone_of
 from dispatcher.policy.overrides import Tables, overridden
-from dispatcher.policy.removed import without_ignored
+from dispatcher.policy.removed import convert_floor, for_earlier_floor, without_ignored
+from dispatcher.policy.statutes import statutes
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -38,11 +40,20 @@ ROW_KEYS = {
     "capacities": ("vehicle_type",),
     "travel.vehicle_speeds": ("vehicle_type",),
     "work.costs": ("vehicle_type",),
-    "floor.per_job": ("kind",),
     "cancellations": ("kind", "by", "fault", "state"),
     "expenses": ("kind",),
     "standing.rules": ("name",),
     "ratings.exclusions.tags": ("tag",),
+}
+# What a floor can count, by how it is settled.
+_COUNTED = {
+    policy_pb.SETTLED_BY_JOB: [policy_pb.COUNTED_WORK_ENGAGED, policy_pb.COUNTED_WORK_TRIP],
+    policy_pb.SETTLED_BY_SHIFT: [policy_pb.COUNTED_WORK_ONLINE, policy_pb.COUNTED_WORK_PLANNED],
+    policy_pb.SETTLED_BY_PAY_PERIOD: [
+        policy_pb.COUNTED_WORK_ONLINE,
+        policy_pb.COUNTED_WORK_ENGAGED,
+        policy_pb.COUNTED_WORK_TRIP,
+    ],
 }
 
 
@@ -86,7 +97,8 @@ def parse(text: str, origin: str) -> policy_pb.Policy:
     """Return the policy of a TOML text. Keys are the names of the message's fields; durations are texts like "2s".
 
     ``extends = "plain"`` starts from a preset, and ``remove = ["surge"]`` leaves out parts of it: see
-    ``overrides.overridden``. ``origin``: the file or name, for errors.
+    ``overrides.overridden``. ``statute = "prop22"`` or ``"prop22/Oakland"`` copies the floors of a law.
+    ``origin``: the file or name, for errors.
     """
     return _policy_of({}, _read(text, origin), origin)
 
@@ -140,14 +152,33 @@ def _tables(present: Tables, own: Tables, origin: str) -> Tables:
     """Return a file's tables, applied to those of the preset that it extends, or else to ``present``."""
     own = dict(own)
     base = own.pop("extends", None)
-    if base is None:
-        return overridden(present, own, origin)
-    if base not in preset_names():
+    if base not in (None, *preset_names()):
         wanted = shortened(str(base))
         raise PolicyError(
             f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(operator_presets())}"
         )
-    return overridden(_tables({}, _read(_preset_text(base), base), base), own, origin)
+    inherited = for_earlier_floor(_tables({}, _read(_preset_text(base), base), base) if base else present, own, base)
+    if "statute" in own:
+        # The file's floors come on top of those of the law.
+        law = _statute(str(own.pop("statute")), own.get("currency_code", inherited.get("currency_code")), origin)
+        tables = overridden(inherited | {"floors": [], "pay_period": law["pay_period"]}, own, origin)
+        return tables | {"floors": law["floors"] + tables.get("floors", [])}
+    return overridden(inherited, own, origin)
+
+
+def _statute(wanted: str, currency: object, origin: str) -> Tables:
+    """Return the tables of a law in the policy's currency. Raise PolicyError if there is no such law."""
+    laws = {
+        f"{name}/{city}".rstrip("/"): law.tables(city)
+        for name, law in statutes().items()
+        for city in ("", *law.cities_with_rates())
+        if law.currency_code == currency
+    }
+    if wanted not in laws:
+        raise PolicyError.of(
+            origin, [("statute", f"must be a law in the policy's currency: {', '.join(laws) or 'none is known'}")]
+        )
+    return laws[wanted]
 
 
 @cache
@@ -163,6 +194,7 @@ def checked(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Polic
     violations += [violation for violation in _inconsistencies(policy) if violation[0] not in known]
     if violations:
         raise PolicyError.of(origin, violations)
+    convert_floor(policy)
     return policy
 
 
@@ -192,6 +224,7 @@ def _inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
         _standing_violations,
         _sharing_violations,
         _tariff_violations,
+        _floor_violations,
         _lost_contact_violations,
         _scheduling_violations,
     ):
@@ -274,6 +307,34 @@ def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "matching.sharing.jobs_per_courier", "must not be below jobs_per_offer"
     if sharing.one_pickup and sharing.under_way:
         yield "matching.sharing.under_way", "must be false if one_pickup is true"
+
+
+def _floor_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+    days = {"pay_period.first_day": policy.pay_period.first_day}
+    if policy.pay_period.first_day and not policy.pay_period.HasField("length"):
+        yield "pay_period.length", "is required with first_day"
+    for index, floor in enumerate(policy.floors):
+        path, by_job = f"floors[{index}]", floor.settled == policy_pb.SETTLED_BY_JOB
+        is_online = floor.counts in _COUNTED[policy_pb.SETTLED_BY_SHIFT]
+        if floor.counts not in (possible := _COUNTED.get(floor.settled, [floor.counts])):
+            yield (
+                f"{path}.counts",
+                f"must be {' or '.join(map(policy_pb.CountedWork.Name, possible))}, or change settled",
+            )
+        if floor.kind and not by_job and any(tariff.kind != floor.kind for tariff in policy.pays):
+            yield f"{path}.kind", "must be the only kind in pays, because a shift or pay period counts all jobs"
+        for row, rate in enumerate(floor.rates):
+            days |= {f"{path}.rates[{row}].{name}": getattr(rate, name) for name in ("first_day", "last_day")}
+            if (rate.minimum and not by_job) or (is_online and (rate.per_mile_thousandths or rate.per_km_thousandths)):
+                yield f"{path}.rates[{row}]", "can have a minimum only for a job, and no distance for time online"
+    yield from ((path, 'must be a day such as "2026-01-05"') for path, day in days.items() if day and not _is_day(day))
+
+
+def _is_day(text: str) -> bool:
+    try:
+        return str(date.fromisoformat(text)) == text
+    except ValueError:
+        return False
 
 
 def _lost_contact_violations(policy: policy_pb.Policy) -> Iterator[Violation]:

@@ -63,7 +63,7 @@ def _merged(inherited: Tables, own: Tables, kind: Descriptor) -> Tables:
                 merged.pop(choice.name, None)
         inner = _table_type(field)
         if inner is not None and isinstance(value, dict):
-            merged[field.name] = _merged(inherited.get(field.name, {}), value, inner)
+            merged[field.name] = _merged(inherited.get(field.name) or {}, value, inner)
         else:
             merged[field.name] = value
     return merged
@@ -101,6 +101,6 @@ def _removal_violations(paths: object) -> Iterator[Violation]:
 def _without(tables: Tables, path: list[str]) -> Tables:
     """Return the tables without the value at a path. They need not have one."""
     name, *rest = path
-    if rest and name in tables:
+    if rest and tables.get(name) is not None:
         return tables | {name: _without(tables[name], rest)}
     return {key: value for key, value in tables.items() if key != name}

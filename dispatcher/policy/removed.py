@@ -61,6 +61,7 @@ def without_ignored(tables: dict[str, Any], origin: str) -> dict[str, Any]:
 
 def drop_removed(policy: policy_pb.Policy) -> None:
     """Drop the removed parameters of a policy, in place. Warn of those whose setting no longer applies."""
+    convert_floor(policy)
     encoded = policy.SerializeToString()
     policy.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
     if policy.SerializeToString() == encoded:
@@ -82,3 +83,77 @@ def _encoded_value(encoded: Any, numbers: tuple[int, ...]) -> Any:
         fields = UnknownFieldSet(Empty.FromString(encoded or b""))
         encoded = next((field.data for field in fields if field.field_number == number), None)
     return encoded
+
+
+# --- Three kinds of pay floors
+
+# By preset: the floor that it had. A file in the earlier form states its differences from these amounts.
+_PRESET_FLOORS = {
+    "city": {"per_online_hour": 1650},
+    "fairwork": {"per_online_hour": 2300},
+    "mdrp": {"per_online_hour": 1500},
+    "mdrp-batch": {"per_online_hour": 1500},
+    "nyc-tlc": {
+        "per_job": [
+            {
+                "kind": "JOB_KIND_RIDE",
+                "per_mile_thousandths": 136_000,
+                "per_minute_thousandths": 58_300,
+                "utilisation_basis_points": 10_000,
+            }
+        ]
+    },
+    "prop22": {
+        "engaged": {
+            "per_hour": 1650,
+            "share_basis_points": 12_000,
+            "per_mile_thousandths": 36_000,
+            "period": "1209600s",
+        }
+    },
+}
+_FLOOR_PATHS = {
+    "SETTLED_BY_JOB": "floor.per_job",
+    "SETTLED_BY_SHIFT": "floor.per_online_hour",
+    "SETTLED_BY_PAY_PERIOD": "floor.engaged",
+}
+
+
+def for_earlier_floor(inherited: dict[str, Any], own: dict[str, Any], preset: str | None) -> dict[str, Any]:
+    """Return the tables that a file inherits, without the floors that it states or removes in the earlier form."""
+    stated, removed = (own[key] if isinstance(own.get(key), dict | list) else () for key in ("floor", "remove"))
+    paths = {f"floor.{name}" for name in stated} | {path for path in map(str, removed) if path.split(".")[0] == "floor"}
+    if paths and preset in _PRESET_FLOORS:
+        return inherited | {"floors": [], "pay_period": None, "floor": _PRESET_FLOORS[preset]}
+    rows = inherited.get("floors", ())
+    return inherited | {"floors": [row for row in rows if paths.isdisjoint(("floor", _FLOOR_PATHS[row["settled"]]))]}
+
+
+def convert_floor(policy: policy_pb.Policy) -> None:
+    """Replace the earlier form of a policy's floors by floors that pay the same, in place."""
+    earlier, engaged = policy.floor, policy.floor.engaged
+    if earlier.per_online_hour:
+        policy.floors.add(
+            counts=policy_pb.COUNTED_WORK_PLANNED if earlier.planned_hours_only else policy_pb.COUNTED_WORK_ONLINE,
+            settled=policy_pb.SETTLED_BY_SHIFT,
+            rates=[{"per_hour": earlier.per_online_hour}],
+        )
+    if earlier.HasField("engaged"):
+        policy.pay_period.length.CopyFrom(engaged.period if engaged.period.seconds > 0 else Duration(seconds=604_800))
+        policy.floors.add(
+            counts=policy_pb.COUNTED_WORK_ENGAGED,
+            settled=policy_pb.SETTLED_BY_PAY_PERIOD,
+            share_basis_points=engaged.share_basis_points,
+            rates=[{"per_hour": engaged.per_hour, "per_mile_thousandths": engaged.per_mile_thousandths}],
+        )
+    for row in earlier.per_job:
+        policy.floors.add(
+            counts=policy_pb.COUNTED_WORK_TRIP,
+            settled=policy_pb.SETTLED_BY_JOB,
+            kind=row.kind,
+            utilisation_basis_points=row.utilisation_basis_points,
+            rates=[
+                {name: getattr(row, name) for name in ("per_mile_thousandths", "per_minute_thousandths", "minimum")}
+            ],
+        )
+    policy.ClearField("floor")

@@ -28,7 +28,12 @@ def applied_weights(stated: policy_pb.CostWeights, is_driving_paid: bool) -> Wei
 
 def pays_driving(policy: policy_pb.Policy) -> bool:
     """Return whether a pay floor covers the time of the drive to a pickup."""
-    return bool(policy.floor.per_online_hour or policy.floor.engaged.per_hour)
+    return any(
+        rate.per_hour or rate.per_minute_thousandths
+        for floor in policy.floors
+        if floor.counts != policy_pb.COUNTED_WORK_TRIP
+        for rate in floor.rates
+    )
 
 
 # --- Waiting for goods

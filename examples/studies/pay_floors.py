@@ -16,8 +16,15 @@ CHANGES = {"matching.batch_window": "30s"}
 # Both floors guarantee the same to a courier who is engaged for 60 % of the time.
 FLOORS: dict[str, dict[str, Any]] = {
     "no floor": {},
-    "$50 an engaged hour": {"floor.engaged": {"per_hour": 5000, "share_basis_points": 10_000, "period": "604800s"}},
-    "$30 an online hour": {"floor.per_online_hour": 3000},
+    "$50 an engaged hour": {
+        "floors": [
+            {"counts": "COUNTED_WORK_ENGAGED", "settled": "SETTLED_BY_PAY_PERIOD", "rates": [{"per_hour": 5000}]}
+        ],
+        "pay_period.length": "604800s",
+    },
+    "$30 an online hour": {
+        "floors": [{"counts": "COUNTED_WORK_ONLINE", "settled": "SETTLED_BY_SHIFT", "rates": [{"per_hour": 3000}]}]
+    },
 }
 # The heading and the decimals of each result.
 COLUMNS = {

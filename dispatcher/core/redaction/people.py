@@ -66,7 +66,7 @@ NAMES_NO_ONE = complete(
             *("code", "client_name", "client_phone", "push_service"),
             *("media_type", "code_seed"),
             # Published with the policy.
-            *("operator_name", "contact", "market_name"),
+            *("operator_name", "contact", "market_name", "first_day", "last_day", "place"),
             # Only in requests, never on the log.
             "address",
         }

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import micros, occurred_us
+from dispatcher.core.times import micros, occurred_us, span
 from dispatcher.market.shared.reservations import update_reserved_columns
-from dispatcher.market.shared.updates import add_earnings, end_silence, open_period, refresh_courier
+from dispatcher.market.shared.updates import add_earnings, end_silence, open_online_period, open_period, refresh_courier
 from dispatcher.market.state.couriers import Clock
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.zone_queue import ZoneQueue
@@ -46,6 +46,7 @@ def courier_online(state: MarketState, event: Event) -> None:
     state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, seen_us)
     position = state.columns.last_point(body.courier_number)
     state.clocks.setdefault(body.courier_id, Clock()).begin_shift(state.time_us, state.policy.version, position)
+    open_online_period(state, courier)
 
 
 def courier_closing(state: MarketState, event: Event) -> None:
@@ -77,6 +78,7 @@ def courier_offline(state: MarketState, event: Event) -> None:
     courier.ClearField("break_start_time")
     courier.ClearField("free_time")
     state.clocks[body.courier_id].advance(courier.state, occurred_us(body, state.time_us))
+    state.clocks[body.courier_id].away_us += span(body.away)
     courier.state = courier_pb.COURIER_STATE_OFFLINE
     refresh_courier(state, courier)
 
@@ -100,6 +102,7 @@ def period_settled(state: MarketState, event: Event) -> None:
     clock.end_period()
     if courier.job_ids:
         open_period(state, body.courier_id)
+    open_online_period(state, courier)
 
 
 def courier_destination_set(state: MarketState, event: Event) -> None:

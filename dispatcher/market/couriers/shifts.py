@@ -14,7 +14,6 @@ from dispatcher.money import floors, ledger, wages
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
 
@@ -99,12 +98,7 @@ def end_shift(
     if last_pay is not None:
         earned += ledger.earned_amount(last_pay, courier_id)
     currency = state.policy.currency_code
-    line = floors.highest(
-        floors.online_hour(
-            policy.floor.per_online_hour, _guaranteed_us(policy.floor, courier, now_us), earned, currency
-        )
-        for policy in state.policies_since(clock.shift_policy)
-    )
+    line = floors.top_up(state.shift_floors(courier_id, now_us), _shift_work(courier, now_us), earned, currency)
     postings = ledger.top_up(courier_id, currency, line)
     drafts.add(
         courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, top_up=line, postings=postings)
@@ -127,14 +121,12 @@ def _end_hourly_shift(
     event.courier_offline.shift.shift_id = event.sequence
 
 
-def _guaranteed_us(rule: policy_pb.PayFloor, courier: courier_pb.Courier, now_us: int) -> int:
-    """Return how much of a shift that ends now the hourly guarantee covers, in microseconds.
+def _shift_work(courier: courier_pb.Courier, now_us: int) -> floors.Work:
+    """Return the time that counts of a shift that ends now.
 
     After the planned end, only work counts, because the courier gets no more offers.
     """
-    until_us = now_us
-    if courier.HasField("shift_end"):
-        worked_until_us = now_us if courier.job_ids else micros(courier.free_time)
-        planned_us = micros(courier.shift_end)
-        until_us = min(now_us, planned_us if rule.planned_hours_only else max(planned_us, worked_until_us))
-    return max(until_us - micros(courier.online_time), 0)
+    planned_us = micros(courier.shift_end) if courier.HasField("shift_end") else now_us
+    worked_until_us = now_us if courier.job_ids else micros(courier.free_time)
+    ends = {floors.PLANNED: planned_us, floors.ONLINE: max(planned_us, worked_until_us)}
+    return {counts: (max(min(end_us, now_us) - micros(courier.online_time), 0), 0) for counts, end_us in ends.items()}

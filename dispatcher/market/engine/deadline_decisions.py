@@ -84,17 +84,14 @@ def _job_expires(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) 
 def _period_ends(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
     """End a courier's pay period now, with the highest guarantee of all policies in force since it began."""
     clock, courier = state.clocks[courier_id], state.couriers[courier_id]
-    engaged_us = clock.engaged_until(courier.state, now_us)
+    work = clock.period_work(courier.state, now_us)
     currency = state.policy.currency_code
-    line = floors.highest(
-        floors.engaged(policy.floor.engaged, engaged_us, clock.engaged_metres, clock.earned, currency)
-        for policy in state.policies_since(clock.period_policy)
-    )
+    line = floors.top_up(state.period_floors(courier_id), work, clock.earned, currency)
     settled = events_pb.PeriodSettled(
         courier_id=courier_id,
         start_time=timestamp(clock.period_start_us),
         end_time=timestamp(now_us),
-        engaged=duration(engaged_us),
+        engaged=duration(work[floors.ENGAGED][0]),
         engaged_metres=clock.engaged_metres,
         earned_minor_units=clock.earned,
         top_up=line,

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from dispatcher.core.times import DAY_US, SECOND, span
+from dispatcher.money import floors
 from dispatcher.money.prices import waiting_terms
 from dispatcher.money.tariffs import Rates, rates_of, tariff_for
 from gig.v1 import job_pb2 as job_pb
@@ -80,6 +81,8 @@ class JobRules:
     paid_waiting: Mapping[int, job_pb.WaitingTerms | None]
     plausibility: Plausibility | None
     has_job_floor: bool
+    # What the floors of pay periods count.
+    period_counts: frozenset[policy_pb.CountedWork]
 
 
 def job_rules_of(policy: policy_pb.Policy) -> JobRules:
@@ -100,7 +103,8 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
         shares_en_route=matching.sharing.under_way,
         paid_waiting={pay.kind: waiting_terms(tariff_for(pay.kind, policy.pays)) for pay in policy.pays},
         plausibility=_plausibility_of(policy),
-        has_job_floor=bool(policy.floor.per_job),
+        has_job_floor=bool(floors.settled_by(floors.JOB, policy)),
+        period_counts=frozenset(floor.counts for floor in floors.settled_by(floors.PAY_PERIOD, policy)),
     )
 
 

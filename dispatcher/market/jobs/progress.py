@@ -336,13 +336,14 @@ def job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Price
     if not (state.job_rules.has_job_floor or state.earlier_policies):
         return None
     job = part_of_courier(job)
-    trip_us, earned = at_us - trip_begun_us(job), job.pay.total.minor_units
-    return floors.highest(
-        floors.job(rule, job.trip_distance_metres, trip_us, earned, policy.currency_code)
-        for policy in state.policies_since(job.policy_version)
-        for rule in policy.floor.per_job
-        if rule.kind == job.kind
-    )
+    work = {
+        floors.ENGAGED: (
+            max(at_us - micros(job.assign_time), 0),
+            job.pickup_distance_metres + job.trip_distance_metres,
+        ),
+        floors.TRIP: (at_us - trip_begun_us(job), job.trip_distance_metres),
+    }
+    return floors.top_up(state.job_floors(job), work, job.pay.total.minor_units, state.policy.currency_code)
 
 
 def _give_up(

@@ -7,7 +7,7 @@ from dispatcher.core.times import DAY_US, micros, span
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.series.apply import push_series
 from dispatcher.market.shared.reservations import reschedule
-from dispatcher.market.shared.updates import keep_from_courier, push_period, update_plan_columns
+from dispatcher.market.shared.updates import keep_from_courier, open_online_period, push_period, update_plan_columns
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import row_without_zones, update_zone_columns
@@ -147,6 +147,7 @@ def policy_set(state: MarketState, event: Event) -> None:
             # A policy without ``keeps_terms`` can end the guarantee of an open pay period.
             state.clocks[courier_id].end_period()
         push_period(state, courier_id)
+        open_online_period(state, courier)
     _reschedule_jobs(state, matching)
     for series in state.series.active():
         push_series(state, series)

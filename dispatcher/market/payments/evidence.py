@@ -19,6 +19,7 @@ from dispatcher.market.payments.odometer import JITTER_M, TRAIL_GAP_US, Odometer
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
+from dispatcher.money.floors import ONLINE, PLANNED
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -135,7 +136,7 @@ class JobTrail:
         slower_us = max(driving_us - (trip_us - span(job.stop_duration)), 0)
         expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us + slower_us
         ordinary_us = SLOW_FACTOR * (expected_us - (span(job.stop_duration) if is_abandoned else 0)) + SLOW_US
-        if self._state.policy.floor.HasField("engaged"):  # this floor pays for each minute
+        if self._state.job_rules.period_counts:  # these floors pay for each minute
             ordinary_us = min(ordinary_us, engaged_us - self._odometer.unshown_us(assigned_us, self._now_us))
         if engaged_us > ordinary_us:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
@@ -217,7 +218,7 @@ def count_time_away(state: MarketState, now_us: int) -> None:
     phones, columns = state.phones, state.columns
     if phones is None:
         return
-    if any(policy.floor.per_online_hour for policy in state.policies_since(0)):
+    if any(floor.counts in (ONLINE, PLANNED) for policy in state.policies_since(0) for floor in policy.floors):
         numbers = np.union1d(columns.online_numbers(), columns.numbers_with_jobs())
         out = set(numbers[_cannot_get_work(state, numbers)].tolist())
         for number in out.union(state.courier_index[courier_id] for courier_id in state.silent):

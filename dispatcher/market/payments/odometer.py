@@ -18,7 +18,6 @@ from dispatcher.market.job_model.schedule import legs_of
 from dispatcher.market.job_model.stops import route_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
-from dispatcher.money import floors
 from dispatcher.money.tariffs import BASIS_POINTS, PARCELS, URGENT, WEIGHT, ZONE, price, rates_of, tariff_for
 from geo.positions.presence import Reach, Sightings, without_outliers
 from gig.v1 import events_pb2 as events_pb
@@ -171,7 +170,5 @@ def _worth(state: MarketState, job: job_pb.Job, metres: int, seconds: int) -> in
     )
     # Positions prove no load, and an order can state any. So a load at most doubles what the trip earns.
     by_tariff += fixed + min(for_load, by_tariff + fixed)
-    rules = (rule for policy in policies for rule in policy.floor.per_job if rule.kind == job.kind)
-    return (
-        max([by_tariff, *(floors.job_due(rule, seconds, metres) for rule in rules)]) * min(metres, JITTER_M) // JITTER_M
-    )
+    by_floors = (terms.due(seconds * SECOND, metres) for terms in state.job_floors(job))
+    return max([by_tariff, *by_floors]) * min(metres, JITTER_M) // JITTER_M

@@ -78,7 +78,9 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
                 hold = Hold(body.courier_id, state.jobs[body.job_id], lines, lines, [fact])
             case events_pb.ReservationEnded() if not by_operator:
                 hold = _settle_reservation(state, body)
-            case events_pb.CourierOffline() if body.top_up.minor_units:
+            case events_pb.CourierOffline() if (
+                body.top_up.minor_units or floors.ONLINE in state.job_rules.period_counts
+            ):
                 hold = _settle_shift(state, body, now_us)
             case events_pb.PeriodSettled() if body.top_up.minor_units:
                 hold = _settle_period(state, body, odometer(body.courier_id), now_us)
@@ -268,13 +270,17 @@ def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: in
     courier_id = body.courier_id
     online_us = now_us - micros(state.couriers[courier_id].online_time)
     away_us = time_away_us(state, state.courier_index[courier_id], now_us)
-    rate = max(policy.floor.per_online_hour for policy in state.policies_since(state.clocks[courier_id].shift_policy))
-    due, supported = (floors.online_due(rate, time_us // SECOND) for time_us in (online_us, online_us - away_us))
+    if floors.ONLINE in state.job_rules.period_counts:
+        body.away.CopyFrom(duration(away_us))
+    due, supported = (
+        max((terms.due(time_us, 0) for terms in state.shift_floors(courier_id, now_us)), default=0)
+        for time_us in (online_us, online_us - away_us)
+    )
     return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
 
 
 def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
-    """Return what to hold of the floor for engaged time: the part for jobs that the evidence does not support."""
+    """Return what to hold of the floor of a pay period: the part for work that the evidence does not support."""
     courier, clock = state.couriers[body.courier_id], state.clocks[body.courier_id]
     # Jobs in progress count as far as they have come.
     open_share = max(
@@ -284,16 +290,17 @@ def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: 
     unproven_us = clock.unproven_us + rounded(clock.unchecked_until(courier.state, now_us) * open_share, BASIS_POINTS)
     unproven_m = clock.unproven_metres + rounded(clock.unchecked_metres * open_share, BASIS_POINTS)
     unproven_m = max(unproven_m, clock.unshown_at(odometer.total.metres))
-    due, supported = (
-        max(
-            floors.engaged_due(policy.floor.engaged, time_us // SECOND, metres)
-            for policy in state.policies_since(clock.period_policy)
-        )
-        for time_us, metres in (
-            (span(body.engaged), body.engaged_metres),
-            (max(span(body.engaged) - unproven_us, 0), max(body.engaged_metres - unproven_m, 0)),
-        )
-    )
+    terms, work = state.period_floors(body.courier_id), clock.period_work(courier.state, now_us)
+    away_us = clock.away_us
+    if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+        away_us += time_away_us(state, state.courier_index[body.courier_id], now_us)
+    shown = {
+        counts: (max(time_us - (away_us if counts == floors.ONLINE else unproven_us), 0), max(metres - unproven_m, 0))
+        for counts, (time_us, metres) in work.items()
+    }
+    due, supported = floors.highest(terms, work), floors.highest(terms, shown)
+    if all(one.counts == floors.ONLINE for one in terms):
+        return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
     return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ENGAGED_TIME, unproven_us)
 
 

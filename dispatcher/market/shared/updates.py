@@ -17,7 +17,7 @@ from dispatcher.market.state.rounds import UNASSIGNED_US, Exclusion, next_exclus
 from dispatcher.market.travel import etas, plans
 from dispatcher.market.travel.driven import count_leg, count_leg_so_far
 from dispatcher.market.travel.estimates import await_arrival, learn_arrival
-from dispatcher.money.floors import pay_period
+from dispatcher.money.floors import ONLINE, pay_period
 from dispatcher.money.ledger import earned_amount
 from dispatcher.money.tariffs import saturated
 from geo.units import Point
@@ -237,12 +237,18 @@ def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Posting
 
 
 def open_period(state: MarketState, courier_id: str) -> None:
-    """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
+    """Begin a pay period with the first work, if the policy has a floor for pay periods."""
     clock = state.clocks[courier_id]
-    if not clock.period_start_us and state.policy.floor.HasField("engaged") and not state.is_hourly(courier_id):
-        _, end_us = pay_period(state.policy.floor.engaged, state.time_us, state.time_zone)
+    if not clock.period_start_us and state.job_rules.period_counts and not state.is_hourly(courier_id):
+        _, end_us = pay_period(state.policy.pay_period, state.time_us, state.time_zone)
         clock.begin_period(state.time_us, state.policy.version, end_us if state.policy.time_zone else 0)
         push_period(state, courier_id)
+
+
+def open_online_period(state: MarketState, courier: courier_pb.Courier) -> None:
+    """Begin a pay period for a courier who is online, if the time online counts for it."""
+    if ONLINE in state.job_rules.period_counts and courier.state != courier_pb.COURIER_STATE_OFFLINE:
+        open_period(state, courier.courier_id)
 
 
 def push_period(state: MarketState, courier_id: str) -> None:

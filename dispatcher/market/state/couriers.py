@@ -14,6 +14,7 @@ from dispatcher.core.ids import MAX_NEW_ROWS
 from dispatcher.core.times import LATEST_US, SECOND, duration, micros
 from dispatcher.market.state.positions import PositionDelta, logged_moves_e7, logged_numbers
 from dispatcher.market.state.rounds import vehicle_mask
+from dispatcher.money import floors
 from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
 from dispatcher.policy.defaults import time_zone_of
 from geo.units import E7, Bools, Floats, Ints, Point, on_grid_e7, to_e7, to_e7_array
@@ -259,7 +260,7 @@ class Clock:
     """A courier's shift and pay period totals. Times are in microseconds, up to ``counted_until_us`` (market time).
 
     ``shift_us``: time of the shift by phase. ``period_start_us``: start of the open pay period, 0 without one, with its
-    ``engaged_us``, ``engaged_metres`` and ``earned`` (minor units, without tips). ``shift_top_up``: what settled pay
+    ``period_us``, ``engaged_metres`` and ``earned`` (minor units, without tips). ``shift_top_up``: what settled pay
     periods have added to the pay of this shift, in minor units. ``shift_policy``, ``period_policy``: version of the
     policy with which the shift and the pay period began. ``position``, ``position_us``: the place and time up to which
     ``engaged_metres`` is counted. ``unchecked_us``, ``unchecked_metres``: the part of the engaged time and distance
@@ -269,7 +270,7 @@ class Clock:
     counted_until_us: int = 0
     shift_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
     period_start_us: int = 0
-    engaged_us: int = 0
+    period_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
     engaged_metres: int = 0
     earned: int = 0
     shift_top_up: int = 0
@@ -286,6 +287,9 @@ class Clock:
     # The last reading, and by how much the engaged distance of the pay period exceeds what the readings have added.
     odometer: events_pb.OdometerReading | None = None
     unshown_metres: int = 0
+    # Of the pay period: the engaged metres with a load, and the time away in the shifts that have ended.
+    trip_metres: int = 0
+    away_us: int = 0
 
     def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
         """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
@@ -294,21 +298,30 @@ class Clock:
         passed, self.counted_until_us = at_us - self.counted_until_us, at_us
         if state in PHASE_OF:
             self.shift_us[PHASE_OF[state]] += passed
+            self.period_us[PHASE_OF[state]] += passed
             if PHASE_OF[state] != WAITING:
-                self.engaged_us += passed
                 self.unchecked_us += passed
 
-    def engaged_until(self, state: courier_pb.CourierState, now_us: int) -> int:
-        """Return the engaged time of the pay period, including the current phase."""
-        running = PHASE_OF.get(state, WAITING) != WAITING
-        return self.engaged_us + (now_us - self.counted_until_us if running else 0)
+    def period_work(self, state: courier_pb.CourierState, now_us: int) -> floors.Work:
+        """Return the work of the pay period, including the current phase."""
+        waiting, to_pickup, at_pickup, on_job = (
+            spent + (now_us - self.counted_until_us if PHASE_OF.get(state) == phase else 0)
+            for phase, spent in enumerate(self.period_us)
+        )
+        return {
+            floors.ONLINE: (waiting + to_pickup + at_pickup + on_job, 0),
+            floors.ENGAGED: (to_pickup + at_pickup + on_job, self.engaged_metres),
+            floors.TRIP: (on_job, self.trip_metres),
+        }
 
     def unchecked_until(self, state: courier_pb.CourierState, now_us: int) -> int:
         """Return the engaged time since the last job ended, including the current phase."""
-        return self.engaged_until(state, now_us) - self.engaged_us + self.unchecked_us
+        return self.unchecked_us + (now_us - self.counted_until_us if PHASE_OF.get(state, WAITING) != WAITING else 0)
 
-    def add_distance(self, metres: int) -> None:
-        """Count engaged metres."""
+    def add_distance(self, metres: int, state: courier_pb.CourierState) -> None:
+        """Count engaged metres that the courier has travelled in ``state``."""
+        if state == courier_pb.COURIER_STATE_WITH_JOB:
+            self.trip_metres = saturated(self.trip_metres + metres)
         self.engaged_metres = saturated(self.engaged_metres + metres)
         self.unchecked_metres = saturated(self.unchecked_metres + metres)
         if self.odometer is not None:
@@ -334,14 +347,15 @@ class Clock:
 
     def add_top_up(self, amount: int) -> None:
         """Add the top-up of a pay period to the shift, by the share of the engaged time that is in the shift."""
-        if self.engaged_us:
-            in_shift_us = min(sum(self.shift_us) - self.shift_us[WAITING], self.engaged_us)
-            self.shift_top_up = saturated(self.shift_top_up + rounded(amount * in_shift_us, self.engaged_us))
+        if engaged_us := sum(self.period_us) - self.period_us[WAITING]:
+            in_shift_us = min(sum(self.shift_us) - self.shift_us[WAITING], engaged_us)
+            self.shift_top_up = saturated(self.shift_top_up + rounded(amount * in_shift_us, engaged_us))
 
     def begin_period(self, now_us: int, policy_version: int, end_us: int = 0) -> None:
         """Begin a pay period."""
         self.period_policy, self.period_end_us = policy_version, end_us
-        self.period_start_us, self.engaged_us, self.engaged_metres, self.earned = now_us, 0, 0, 0
+        self.period_start_us, self.period_us = now_us, [0, 0, 0, 0]
+        self.engaged_metres = self.trip_metres = self.earned = self.away_us = 0
         self.unchecked_us = self.unchecked_metres = self.unproven_us = self.unproven_metres = self.unshown_metres = 0
 
     def end_period(self) -> None:

@@ -35,8 +35,8 @@ from dispatcher.market.state.series import SeriesBook, place_us
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.state.travel_models import USUAL_LINE, Vehicles, travel_model
 from dispatcher.market.state.zone_queue import ZoneQueue
+from dispatcher.money import floors
 from dispatcher.money.accounts import OpenAccounts
-from dispatcher.money.floors import pay_period
 from dispatcher.money.surge import SurgeField
 from dispatcher.money.tariffs import rates_of, tariff_for
 from dispatcher.policy.defaults import time_zone_of
@@ -508,7 +508,23 @@ class MarketState:
     def period_end(self, courier_id: str) -> int | None:
         """Return when the courier's open pay period ends, market time in microseconds; None without one."""
         clock = self.clocks[courier_id]
-        floor = self.policies_since(clock.period_policy)[0].floor
-        if not clock.period_start_us or not floor.HasField("engaged"):
+        policy = self.policies_since(clock.period_policy)[0]
+        if not clock.period_start_us or not floors.settled_by(floors.PAY_PERIOD, policy):
             return None
-        return clock.period_end_us or pay_period(floor.engaged, clock.period_start_us, UTC)[1]
+        return clock.period_end_us or floors.pay_period(policy.pay_period, clock.period_start_us, UTC)[1]
+
+    def job_floors(self, job: job_pb.Job) -> list[floors.Terms]:
+        """Return the floors of all policies since a job was priced, with the rates of the day of its acceptance."""
+        found, at_us = floors.settled_by(floors.JOB, *self.policies_since(job.policy_version)), micros(job.assign_time)
+        return floors.terms_between((one for one in found if one.kind in (0, job.kind)), at_us, at_us, self.time_zone)
+
+    def shift_floors(self, courier_id: str, now_us: int) -> list[floors.Terms]:
+        """Return the floors of all policies and days since a courier's shift began."""
+        found = floors.settled_by(floors.SHIFT, *self.policies_since(self.clocks[courier_id].shift_policy))
+        return floors.terms_between(found, micros(self.couriers[courier_id].online_time), now_us, self.time_zone)
+
+    def period_floors(self, courier_id: str) -> list[floors.Terms]:
+        """Return the floors of all policies and days of a courier's open pay period."""
+        clock, end_us = self.clocks[courier_id], self.period_end(courier_id) or self.time_us
+        found = floors.settled_by(floors.PAY_PERIOD, *self.policies_since(clock.period_policy))
+        return floors.terms_between(found, clock.period_start_us, end_us - 1, self.time_zone)

@@ -47,7 +47,7 @@ def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end
     if courier.job_ids and not leg.HasField("metres"):
         job_id = event.job_completed.job_id or event.stop_reported.job_id or event.job_failed.job_id
         _measure(state, courier, end, leg, job_id if event.HasField("driven") and is_new else "")
-    clock.add_distance(leg.metres)
+    clock.add_distance(leg.metres, courier.state)
     clock.position, clock.position_us = end, at_us
 
 

@@ -117,7 +117,7 @@ def policy_set(body: events_pb.PolicySet, records: Records) -> None:
         for courier in records.couriers.values():
             courier.under_last_policy = courier.since(courier.at_policy_start)
             courier.at_policy_start = courier.totals()
-    records.policy = policy_parameters(body.policy)
+    records.policy = policy_parameters(body.policy, records.now_us)
     records.distances.planar = records.policy.planar
     follow_time_zone(records)
     milestone(body, records)

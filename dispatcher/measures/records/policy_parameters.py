@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from zoneinfo import ZoneInfo
 
+from dispatcher.core.times import HOUR_US
+from dispatcher.money import floors
 from dispatcher.policy.defaults import by_vehicle, half_life_s, time_zone_of
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -41,15 +43,17 @@ class PolicyParameters:
         return ZoneInfo(self.time_zone)
 
 
-def policy_parameters(policy: policy_pb.Policy) -> PolicyParameters:
-    floor, ratings = policy.floor, policy.ratings
+def policy_parameters(policy: policy_pb.Policy, at_us: int = 0) -> PolicyParameters:
+    """Return the parameters of a policy that comes into force at a time."""
+    ratings = policy.ratings
     score_rules = [rule for rule in policy.standing.rules if rule.cause == policy_pb.STANDING_CAUSE_SCORE_BELOW]
     reviewing = [rule for rule in score_rules if rule.level == REVIEW] or score_rules
-    engaged = floor.engaged.per_hour * floor.engaged.share_basis_points // 10_000
+    hourly = floors.settled_by(floors.SHIFT, policy) or floors.settled_by(floors.PAY_PERIOD, policy)
+    terms = floors.terms_between(hourly, at_us, at_us, time_zone_of(policy))
     return PolicyParameters(
         version=policy.version,
         currency=policy.currency_code,
-        floor_per_hour=policy.work.floor_per_hour or floor.per_online_hour or engaged,
+        floor_per_hour=policy.work.floor_per_hour or max((one.due(HOUR_US, 0) for one in terms), default=0),
         costs_per_km={vehicle: row.per_km_thousandths / 1000 for vehicle, row in by_vehicle(policy.work.costs).items()},
         thresholds=sorted(rule.threshold for rule in score_rules),
         review_threshold=max((rule.threshold for rule in reviewing), default=None),

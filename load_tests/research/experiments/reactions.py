@@ -14,7 +14,7 @@ TEXTS = {
     "accept": "couriers weigh offers",
 }
 # The fields of a policy that set what clients pay, and what couriers earn.
-PRICES, PAY = frozenset({"fares", "surge"}), frozenset({"pays", "floor", "surge"})
+PRICES, PAY = frozenset({"fares", "surge"}), frozenset({"pays", "floor", "floors", "pay_period", "surge"})
 
 
 def reactions_of(behaviour: Behaviour, variants: Sequence[Variant]) -> list[str]:

@@ -33,7 +33,7 @@ from services.analysis.archives.figures.totals import (
     trips_of,
 )
 from services.analysis.archives.pay_check.check import check_pay_under
-from services.analysis.archives.pay_check.claims import end_of, start_of, work_of
+from services.analysis.archives.pay_check.claims import covers, end_of, start_of, work_of
 from services.analysis.archives.pay_check.result import Floor, PayCheck, Role
 from services.analysis.archives.pay_check.statutes import Schedule, cities_of
 from services.analysis.archives.records import Content, FileRead, InputFile, WorkRecords
@@ -47,6 +47,7 @@ class ReportOptions:
     - ``policies``: the policies to check the pay against. ``exchange_rate``: as in ``check_pay``.
     - ``pay_lines``: whether the pay checks keep the line of each trip, shift and pay period.
     - ``place``: as in ``check_pay``. ``policy_files``: the files that the policies come from.
+    - ``period_start``, ``laws``: as in ``check_pay_under``.
     """
 
     cost_per_km: Decimal | None = None
@@ -55,6 +56,8 @@ class ReportOptions:
     pay_lines: bool = True
     place: str = ""
     policy_files: tuple[InputFile, ...] = ()
+    period_start: date | None = None
+    laws: tuple[policy_pb.Policy, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +138,7 @@ def _counted_trips(records: WorkRecords, policy: policy_pb.Policy, place: str) -
         CountedTrip(start_of(trip), end_of(trip), trip.to_pickup_metres, trip.metres)
         for trip in sorted(work_of(records).trips, key=start_of)
         if schedule.rates_at(start_of(trip), trip.city) is not None
+        and any(covers(floor, trip) for floor in policy.floors)
     ]
 
 
@@ -156,7 +160,11 @@ def report_of(records: WorkRecords, options: ReportOptions) -> Report:
             of_period = measures
         gaps &= {gap for figure in measures for gap in figure.gaps}
     checks = (
-        check_pay_under(records, options.policies, options.exchange_rate, options.place) if options.policies else []
+        check_pay_under(
+            records, options.policies, options.exchange_rate, options.place, options.period_start, options.laws
+        )
+        if options.policies
+        else []
     )
     return Report(
         worker=pseudonym(1),
@@ -179,7 +187,7 @@ def report_of(records: WorkRecords, options: ReportOptions) -> Report:
         measures=measures,
         pay_check=tuple(check if options.pay_lines else replace(check, lines=()) for check in checks),
         counted_trips={
-            check.number: _counted_trips(records, options.policies[check.number - 1], options.place)
+            check.number: _counted_trips(records, (options.policies + options.laws)[check.number - 1], options.place)
             for check in checks
             if options.pay_lines and check.role is Role.OWN and any(ln.floor is Floor.PAY_PERIOD for ln in check.lines)
         },

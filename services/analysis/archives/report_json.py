@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import fields, is_dataclass, replace
+from dataclasses import asdict, fields, is_dataclass, replace
 from datetime import date
 from decimal import Decimal
 from enum import Enum
 from typing import Any
 
+from dispatcher.core.formatting import choice_text
 from dispatcher.core.money import digits_of
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR
+from dispatcher.money.floors import Terms
+from gig.v1.policy_pb2 import CountedWork
 from services.analysis.archives.batch import Batch
 from services.analysis.archives.figures.figure import Figure
 from services.analysis.archives.figures.patterns import Slice
@@ -91,7 +94,7 @@ def _pay_check(check: PayCheck) -> Json:
         | {"parts": [_with_amounts(part, ("policy_due",), check.policy_currency) for part in line["parts"]]}
         for line in plain["lines"]
     ]
-    return plain
+    return plain | {"top_up_range": [_decimal_text(one, check.currency) for one in check.top_up_range or ()] or None}
 
 
 def _figure(figure: Figure, currency: str) -> Json:
@@ -121,6 +124,8 @@ def _plain(value: Any) -> Any:
         return f"{value:f}"
     if isinstance(value, date):
         return value.isoformat()
+    if isinstance(value, Terms):
+        return asdict(value) | {"counts": choice_text(CountedWork, value.counts)}
     if is_dataclass(value):
         return {field.name: _plain(getattr(value, field.name)) for field in fields(value)}
     if isinstance(value, dict):

@@ -7,6 +7,7 @@ import json
 import os
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated
@@ -14,11 +15,12 @@ from typing import Annotated
 import typer
 
 from dispatcher import policy as policies
+from dispatcher.policy.statutes import statutes
 from services.analysis.archives.batch import report_all
 from services.analysis.archives.pages.content import pool_document
 from services.analysis.archives.pages.output import files_of, print_reports
 from services.analysis.archives.pay_check.check import PRESETS
-from services.analysis.archives.pay_check.statutes import places_of
+from services.analysis.archives.pay_check.statutes import places_of, rule
 from services.analysis.archives.pool import pool_of
 from services.analysis.archives.reading.archive import MAX_POSITION_DECIMALS
 from services.analysis.archives.reading.clock import is_zone
@@ -52,7 +54,11 @@ CostPerKm = Annotated[
 ]
 Policies = Annotated[
     list[str] | None,
-    typer.Option(metavar="PRESET|FILE", help="Policy for the pay check. Repeatable.", show_default=", ".join(PRESETS)),
+    typer.Option(
+        metavar="PRESET|LAW|FILE",
+        help="Policy for the pay check. Repeatable.",
+        show_default=", ".join([*PRESETS, "the law of the place"]),
+    ),
 ]
 Place = Annotated[
     str | None,
@@ -60,6 +66,10 @@ Place = Annotated[
         help="Where all work was done, such as California, or the name of the policy that applies there.",
         show_default="the archive's cities",
     ),
+]
+PeriodStart = Annotated[
+    datetime | None,
+    typer.Option(formats=["%Y-%m-%d"], metavar="DAY", help="A day on which a pay period began, such as 2025-03-03."),
 ]
 ExchangeRate = Annotated[
     str | None,
@@ -85,6 +95,7 @@ def report(
     cost_per_km: CostPerKm = None,
     policy: Policies = None,
     place: Place = None,
+    period_start: PeriodStart = None,
     exchange_rate: ExchangeRate = None,
     mapping: Mappings = None,
     time_zone: TimeZone = None,
@@ -105,6 +116,7 @@ def report(
             _rules(policy, place),
             cost_per_km=_number("--cost-per-km", cost_per_km, least=Decimal(0)),
             exchange_rate=_number("--exchange-rate", exchange_rate, least=1 / Decimal(LARGEST_NUMBER)),
+            period_start=period_start.date() if period_start else None,
             pay_lines=len(archives) <= MOST_ARCHIVES_WITH_LINES,
         )
         if out is not None:
@@ -153,15 +165,16 @@ def page(
 
 def _rules(names: list[str] | None, place: str | None = None) -> ReportOptions:
     """Return the options with the policies, the hashes of their files, and the stated place."""
-    loaded = tuple(map(policies.load, names or PRESETS))
-    files = tuple(input_file(Path(name)) for name in names or () if name not in policies.preset_names())
-    known = {name.casefold(): name for name in places_of(loaded)}
+    loaded = tuple(map(rule, names or PRESETS))
+    laws = () if names else tuple(rule(name) for name in statutes() if name not in PRESETS)
+    files = tuple(input_file(Path(name)) for name in names or () if name not in (*policies.preset_names(), *statutes()))
+    known = {name.casefold(): name for name in places_of(loaded + laws)}
     if place and place.casefold() not in known:
         fail(
             f"--place: no policy of this check has rates for {place!r}. Choose one of: {', '.join(known.values())}",
             USAGE,
         )
-    return ReportOptions(policies=loaded, place=known[place.casefold()] if place else "", policy_files=files)
+    return ReportOptions(policies=loaded, place=known[place.casefold()] if place else "", policy_files=files, laws=laws)
 
 
 def _read_options(mappings: list[Path], time_zone: str | None, position_decimals: int) -> ReadOptions:

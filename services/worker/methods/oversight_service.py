@@ -8,6 +8,7 @@ from collections.abc import Collection
 from dispatcher import policy
 from dispatcher.core.messages import copied
 from dispatcher.core.money import digits_of
+from dispatcher.core.time_zones import local_day
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import changed_sentences, short_notice
@@ -61,8 +62,9 @@ class OversightService:
         )
         present = response.policy
         response.currency_digits = digits_of(present.currency_code)
+        today = str(local_day(self._served.clock.now(), queries.time_zone(self._served.market)))
         response.short_notice.extend(
-            short_notice(queries.policy_for(self._served.market, call.caller.person_id), language)
+            short_notice(queries.policy_for(self._served.market, call.caller.person_id), language, today=today)
         )
         if response.HasField("announced"):
             if call.caller.role == REPRESENTATIVE:

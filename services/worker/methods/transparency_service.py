@@ -11,6 +11,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound
 from dispatcher.core.events import jobs_of
 from dispatcher.core.money import digits_of
+from dispatcher.core.time_zones import local_day
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.guarantees import comparison, guarantees, wage_sentences
@@ -175,7 +176,7 @@ class TransparencyService:
             currency_digits=digits_of(parameters.currency),
             floor_minor_units_per_hour=parameters.floor_per_hour,
             guarantees=wage_sentences(policy.employment.hourly_wage, policy.currency_code, language)
-            or guarantees(policy, language),
+            or guarantees(policy, language, str(local_day(served.clock.now(), parameters.zone))),
             comparison=comparison(policy, parameters.floor_per_hour, language),
         )
         response.measures.extend(

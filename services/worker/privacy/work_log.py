@@ -29,7 +29,7 @@ RATING = _fields(rating=_fields("rater", "rated_id", "stars", "counted_stars", "
 BODY_FIELDS: Fields = {
     "policy_set": _fields(
         policy=_fields(
-            *("version", "currency_code", "time_zone", "floor", "work", "ratings"),
+            *("version", "currency_code", "time_zone", "floors", "pay_period", "work", "ratings"),
             standing=_fields("rules"),
             travel=_fields("planar"),
         )

@@ -46,7 +46,7 @@ NEW_YORK, KATHMANDU = "America/New_York", "Asia/Kathmandu"
 def daily(zone: str) -> policy_pb.Policy:
     """Return a policy with pay periods of a day."""
     chosen = policy.load("prop22")
-    chosen.time_zone, chosen.floor.engaged.period.seconds = zone, 86_400
+    chosen.time_zone, chosen.pay_period.length.seconds = zone, 86_400
     chosen.ClearField("notice_period")
     return chosen
 

@@ -13,12 +13,14 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.market import Market, queries
+from dispatcher.money import floors
 from dispatcher.money.ledger_check import LedgerCheck
 from dispatcher.money.tariffs import MAX_SUM, MOST, saturated
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
+from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import Bench
 from tests.support.zones import collection, square
 
@@ -26,7 +28,6 @@ DAY_S = 86_400.0
 # Fields that determine fares, pay and pay floors, up to the largest value of the contract.
 GREATEST = 10**9
 TARIFF = ("base", "per_km", "per_minute", "minimum", "waiting_per_minute")
-JOB_FLOOR = ("per_mile_thousandths", "per_minute_thousandths", "minimum")
 CENTRE = (0.0, 0.0)
 SPOTS = st.sampled_from([CENTRE, (0.01, 0.01), (1.0, 1.0), (8.0, 0.0), (0.0, 179.9)])
 TENFOLD = square(-1.0, -1.0, 2.0, name="tenfold", rule="surge_override")
@@ -40,15 +41,13 @@ def extreme(data: st.DataObject, message: Message, names: tuple[str, ...]) -> No
 
 
 def drawn(data: st.DataObject) -> policy_pb.Policy:
-    chosen = policy.load(data.draw(st.sampled_from(["plain", "city", "prop22", "nyc-tlc", "fairwork"])))
+    chosen = with_fixed_rates(data.draw(st.sampled_from(["plain", "city", "prop22", "nyc-tlc", "fairwork"])))
     for tariff in (*chosen.fares, *chosen.pays):
         extreme(data, tariff, TARIFF)
-    extreme(data, chosen.floor, ("per_online_hour",))
-    if chosen.floor.HasField("engaged"):
-        extreme(data, chosen.floor.engaged, ("per_hour", "per_mile_thousandths"))
-        chosen.floor.engaged.share_basis_points = data.draw(st.sampled_from([1, 100_000]))
-    for row in chosen.floor.per_job:
-        extreme(data, row, JOB_FLOOR)
+    chosen.floors.append(shift_floor(0))
+    for row in chosen.floors:
+        extreme(data, row.rates[0], floors.AMOUNTS[: {floors.SHIFT: 1, floors.PAY_PERIOD: -1}.get(row.settled)])
+        row.share_basis_points = data.draw(st.sampled_from([1, 100_000]))
         row.utilisation_basis_points = data.draw(st.sampled_from([100, 10_000]))
     chosen.tax_basis_points = data.draw(st.sampled_from([0, 10_000]))
     chosen.jobs.tip_window.seconds = 3600

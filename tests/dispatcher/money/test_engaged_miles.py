@@ -23,6 +23,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
 from gig.v1.job_pb2 import STOP_PURPOSE_PICKUP as PICKUP
 from gig.v1.job_service_pb2 import CancelJobRequest
+from tests.support.floors import add_floors
 from tests.support.kit import Bench, LatLng, intervention, place_at
 from tests.support.market.operations import AGREED, BY, assign, to
 
@@ -45,7 +46,8 @@ class Driving:
 
     def __init__(self, at: LatLng, **sharing: object) -> None:
         chosen = policy.load("shared")
-        chosen.floor.CopyFrom(policy.load("prop22").floor)
+        chosen.ClearField("floors")
+        add_floors(chosen, "prop22")
         chosen.jobs.memory.seconds = 86_400
         for name, value in sharing.items():
             setattr(chosen.matching.sharing, name, value)

@@ -21,9 +21,9 @@ from dispatcher.money import floors, ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
-from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
+from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import HERE, START, Bench, place_at
 
 RATE = st.integers(0, 500_000)
@@ -43,7 +43,8 @@ def topped(line: types_pb2.PriceLine | None) -> int:
 def test_the_floor_of_a_trip_is_miles_and_minutes_divided_by_utilisation(
     per_mile, per_minute, utilisation, minimum, metres, seconds, earned
 ) -> None:
-    rule = policy_pb.JobFloor(
+    rule = floors.Terms(
+        floors.TRIP,
         per_mile_thousandths=per_mile,
         per_minute_thousandths=per_minute,
         utilisation_basis_points=utilisation,
@@ -52,24 +53,24 @@ def test_the_floor_of_a_trip_is_miles_and_minutes_divided_by_utilisation(
     miles, minutes = Fraction(metres * 1000, 1_609_344), Fraction(seconds, 60)
     raw = (Fraction(per_mile, 1000) * miles + Fraction(per_minute, 1000) * minutes) / Fraction(utilisation, 10_000)
     expected = max(nearest(raw), minimum, earned) - earned
-    assert topped(floors.job(rule, metres, seconds * SECOND, earned, "USD")) == expected
+    assert topped(floors.top_up([rule], {floors.TRIP: (seconds * SECOND, metres)}, earned, "USD")) == expected
 
 
 @given(RATE, st.integers(1, 30_000), RATE, st.integers(0, 10**12), st.integers(0, 10**7), st.integers(0, 10**7))
 def test_the_floor_for_engaged_time_is_a_share_of_the_wage_and_a_rate_per_mile(
     wage, share, per_mile, us, metres, earned
 ) -> None:
-    rule = policy_pb.EngagedFloor(per_hour=wage, share_basis_points=share, per_mile_thousandths=per_mile)
+    rule = floors.Terms(floors.ENGAGED, per_hour=wage, share_basis_points=share, per_mile_thousandths=per_mile)
     hours = Fraction(us // SECOND, 3600)
     expected = nearest(
         Fraction(share, 10_000) * wage * hours + Fraction(per_mile, 1000) * Fraction(metres * 1000, 1_609_344)
     )
-    assert topped(floors.engaged(rule, us, metres, earned, "USD")) == max(expected - earned, 0)
+    assert topped(floors.top_up([rule], {floors.ENGAGED: (us, metres)}, earned, "USD")) == max(expected - earned, 0)
 
 
 def test_new_york_has_a_floor_for_each_trip() -> None:
     """March 2024: 1.360 USD per mile and 0.583 USD per minute."""
-    chosen = policy.load("nyc-tlc")
+    chosen = with_fixed_rates("nyc-tlc")
     for tariff in chosen.pays:
         tariff.base = tariff.per_km = tariff.per_minute = tariff.minimum = 0
     chosen.ClearField("surge")
@@ -87,7 +88,7 @@ def test_new_york_has_a_floor_for_each_trip() -> None:
 
 
 def test_california_has_a_floor_for_engaged_time_without_waiting_between_jobs() -> None:
-    chosen = policy.load("prop22")
+    chosen = with_fixed_rates("prop22")
     chosen.ClearField("surge")
     for tariff in chosen.pays:
         tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
@@ -121,8 +122,8 @@ def test_california_has_a_floor_for_engaged_time_without_waiting_between_jobs() 
 
 
 def test_a_pay_period_can_end_during_a_job() -> None:
-    chosen = policy.load("prop22")
-    chosen.floor.engaged.period.seconds = 3600
+    chosen = with_fixed_rates("prop22")
+    chosen.pay_period.length.seconds = 3600
     bench = Bench(chosen)
     bench.assign()
     bench.progress("PICKED_UP")
@@ -143,7 +144,7 @@ def settled_periods(bench: Bench) -> list[events_pb.PeriodSettled]:
 
 
 def test_a_pay_period_begins_with_the_first_work_and_not_with_the_end_of_a_shift() -> None:
-    bench = Bench(policy.load("prop22"))
+    bench = Bench(with_fixed_rates("prop22"))
     bench.online()
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     bench.wait(15 * 86_400)
@@ -161,7 +162,7 @@ def test_a_pay_period_begins_with_the_first_work_and_not_with_the_end_of_a_shift
 
 def test_a_log_in_which_a_period_without_work_was_settled_still_folds() -> None:
     """Earlier versions began a period when a courier went offline without work."""
-    bench = Bench(policy.load("prop22"))
+    bench = Bench(with_fixed_rates("prop22"))
     bench.online()
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     start_time = timestamp(bench.now)
@@ -185,11 +186,11 @@ def test_a_log_in_which_a_period_without_work_was_settled_still_folds() -> None:
 
 def with_both_floors() -> Bench:
     """Return a market that pays $1.00 a job, at least $30.00 an online hour, and a floor for engaged time each hour."""
-    chosen = policy.load("prop22")
+    chosen = with_fixed_rates("prop22")
     chosen.ClearField("surge")
-    chosen.floor.per_online_hour = 3000
-    chosen.floor.engaged.per_mile_thousandths = 0
-    chosen.floor.engaged.period.seconds = 3600
+    chosen.floors.append(shift_floor(3000))
+    chosen.floors[0].rates[0].per_mile_thousandths = 0
+    chosen.pay_period.length.seconds = 3600
     for tariff in chosen.pays:
         tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
     bench = Bench(chosen)

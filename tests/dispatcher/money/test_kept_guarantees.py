@@ -12,6 +12,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import Bench
 
 AFTER_A_PERIOD_S = 15 * 86_400
@@ -24,7 +25,7 @@ def publish(bench: Bench, chosen: policy_pb.Policy) -> None:
 
 def guaranteed(per_online_hour: int) -> policy_pb.Policy:
     chosen = policy.load("plain")
-    chosen.floor.per_online_hour = per_online_hour
+    chosen.floors.append(shift_floor(per_online_hour))
     return chosen
 
 
@@ -55,16 +56,16 @@ def test_a_guarantee_that_was_raised_during_a_shift_stays() -> None:
 
 
 def with_wage(per_hour: int) -> policy_pb.Policy:
-    chosen = policy.load("prop22")
+    chosen = with_fixed_rates("prop22")
     for tariff in chosen.pays:
         tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
-    chosen.floor.engaged.per_hour, chosen.floor.engaged.per_mile_thousandths = per_hour, 0
+    chosen.floors[0].rates[0].per_hour, chosen.floors[0].rates[0].per_mile_thousandths = per_hour, 0
     return chosen
 
 
 def with_both(per_hour: int) -> policy_pb.Policy:
     chosen = with_wage(per_hour)
-    chosen.floor.per_online_hour = per_hour
+    chosen.floors.append(shift_floor(per_hour))
     return chosen
 
 
@@ -123,7 +124,7 @@ def test_an_upgrade_pays_nothing_for_a_guarantee_that_an_earlier_version_dropped
     before.online()
     before.serve("first", trip_s=3600.0)
     without = with_wage(1000)
-    without.floor.ClearField("engaged")
+    without.ClearField("floors")
     publish(before, without)
     for day in range(20):
         before.now += 86_400 * SECOND

@@ -9,6 +9,7 @@ from dispatcher.core import money
 from dispatcher.explain.policy_document import markdown
 from dispatcher.policy.document import difference, parameters
 from gig.v1 import policy_pb2 as policy_pb
+from tests.support.floors import shift_floor
 
 
 @pytest.mark.parametrize("name", policy.preset_names())
@@ -43,12 +44,14 @@ def test_the_difference_lists_exactly_the_changed_parameters() -> None:
     before, after = policy.load("plain"), policy.load("plain")
     assert difference(before, after) == []
     after.offers.time_to_answer.seconds = 60
-    after.floor.per_online_hour = 2300
+    after.floors.append(shift_floor(2300))
     after.version = 7
     rows = difference(before, after)
     assert [row[:3] for row in rows] == [
         ("offers.time_to_answer", "20 s", "1 min"),
-        ("floor.per_online_hour", "", "$23.00"),
+        ("floors[0].counts", "", "online"),
+        ("floors[0].settled", "", "shift"),
+        ("floors[0].rates[0].per_hour", "", "$23.00"),
     ]
 
 

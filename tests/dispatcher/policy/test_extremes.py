@@ -34,6 +34,7 @@ from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 from services.worker.methods.statements import WorkRecords, phases_of, statement
 from tests.sizes import costly
+from tests.support.floors import add_floors
 from tests.support.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
 from tests.support.fuzz.requests import square
 from tests.support.kit import HERE, START, Bench
@@ -61,9 +62,8 @@ def full_policy() -> policy_pb.Policy:
     found.matching.forward.horizon.seconds = 600
     found.matching.promise.allowance.seconds = 600
     found.matching.promise.ride_detour_share = 0.5
-    found.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
-    del found.floor.per_job[:]
-    found.floor.per_job.extend(policy.load("nyc-tlc").floor.per_job)
+    add_floors(found, "prop22")
+    add_floors(found, "nyc-tlc")
     found.queues.no_shows = 2
     found.surge.emergency_caps.add(cap_percent=200, reason="a storm").start_time.seconds = START // SECOND
     found.ratings.exclusions.outage.seconds = 60
@@ -330,6 +330,8 @@ def _repairs() -> list[tuple[FieldPath, Any]]:
         "surge.additive_minor_units": 1_000_000_000,
         "standing.declines_may_count": True,
         "privacy.expire_after": None,
+        "floors.counts": policy_pb.COUNTED_WORK_TRIP,
+        "floors.settled": policy_pb.SETTLED_BY_JOB,
         "surge.emergency_caps.end_time": None,
         "capacities.vehicle_type": FULL.capacities[0].vehicle_type,
         "work.costs.vehicle_type": FULL.work.costs[0].vehicle_type,

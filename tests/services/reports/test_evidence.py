@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
@@ -26,6 +25,7 @@ from services.reports.files import file_of
 from services.reports.request import Kind, Status
 from tests.services.reports.markets import PARIS, Calendar, busy_log, report
 from tests.sizes import Size, costly
+from tests.support.floors import add_floors, shift_floor
 from tests.support.market.operations import restrict
 
 FIRST = date(2023, 11, 15)
@@ -84,7 +84,7 @@ def test_a_steady_worker_has_the_same_weekly_hours_in_every_period(start: int, l
 @given(before=st.integers(1, 5), after=st.integers(1, 5), since=st.sampled_from([None, date(2023, 11, 16)]))
 def test_a_change_that_leaves_the_floor_as_it_is_has_no_winners_and_no_losers(before, after, since) -> None:
     market, crew = Calendar(), [f"courier-{number}" for number in range(10)]
-    market.policy.floor.per_online_hour = 2300
+    market.policy.floors.append(shift_floor(2300))
     market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at(f"2023-11-15T{24 - before}:00")
     for courier_id in crew:
@@ -100,8 +100,8 @@ def test_a_change_that_leaves_the_floor_as_it_is_has_no_winners_and_no_losers(be
 
 def test_late_pay_counts_in_the_period_in_which_it_is_booked() -> None:
     market = Calendar()
-    market.policy.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
-    market.policy.floor.engaged.per_hour = 100_000
+    add_floors(market.policy, "prop22")
+    market.policy.floors[-1].rates[0].per_hour = 100_000
     market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2023-11-15T08:00", "2023-11-15T09:00", "bo", jobs=1)
     market.wait(15 * 86_400)

@@ -26,6 +26,7 @@ from services.reports.request import Kind, Request
 from services.worker.methods.reports import draft_in_process
 from tests.services.reports.markets import Calendar, busy_log, report
 from tests.sizes import Size
+from tests.support.floors import shift_floor
 from tests.support.market.operations import restrict
 
 JUNE = {"since": date(2026, 6, 1), "until": date(2026, 6, 30)}
@@ -110,7 +111,8 @@ def eventful() -> list[Event]:
     market = Calendar()
     market.employ("bo", "MEMBER")
     market.shift("2024-01-10T00:10", "2024-01-10T12:00", "di", "cy", "bo", jobs=1)
-    market.policy.time_zone, market.policy.floor.per_online_hour = "Pacific/Kiritimati", 2300
+    market.policy.time_zone = "Pacific/Kiritimati"
+    market.policy.floors.append(shift_floor(2300))
     market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2026-05-20T18:00", "2026-05-20T22:00", "eve", "bo", jobs=1)
     later = timestamp(market.now + 90 * DAY_US)

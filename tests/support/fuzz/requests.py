@@ -30,6 +30,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.calls.caller import CLIENT, COURIER
 from services.calls.contract import METHODS, path_of
 from services.calls.methods import METHOD_TABLE
+from tests.support.floors import add_floors
 from tests.support.fuzz import background
 from tests.support.fuzz.background import CENTRE, REACH
 from tests.support.fuzz.contract import RARELY, FieldPath, changes, messages, nested
@@ -63,7 +64,7 @@ ZONE = "rank"
 def fuzzed_policy() -> policy_pb.Policy:
     """Return the policy of a fuzzed market: most features are on, rounds are frequent, and old positions count."""
     fuzzed = without_client_limits(policy.load("city"))
-    fuzzed.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
+    add_floors(fuzzed, "prop22")
     fuzzed.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
     for span, seconds in (
         (fuzzed.matching.batch_window, 2),

@@ -204,7 +204,7 @@ def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> pol
     matching.ClearField("promise")
     if matching.HasField("sharing"):
         matching.sharing.one_pickup, matching.sharing.under_way = True, False
-    for name in ("travel", "surge", "nudges", "floor", "plausibility"):
+    for name in ("travel", "surge", "nudges", "floors", "plausibility"):
         adapted.ClearField(name)
     adapted.currency_code = "USD"
     adapted.tax_basis_points = 0
@@ -220,8 +220,11 @@ def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> pol
     del adapted.fares[:], adapted.pays[:]
     adapted.fares.add(kind=kind, base=cents)
     adapted.pays.add(kind=kind, base=cents)
-    adapted.floor.per_online_hour = round(parameters.guaranteed_pay_per_hour * 100)
-    adapted.floor.planned_hours_only = True
+    adapted.floors.add(
+        counts=policy_pb.COUNTED_WORK_PLANNED,
+        settled=policy_pb.SETTLED_BY_SHIFT,
+        rates=[{"per_hour": round(parameters.guaranteed_pay_per_hour * 100)}],
+    )
     adapted.jobs.max_wait.seconds = 2 * 86_400
     adapted.jobs.memory.seconds = 3_600
     return checked(adapted, "policy under the instance's rules")

@@ -17,8 +17,9 @@ import numpy as np
 
 from dispatcher.core.money import minor_units_in
 from dispatcher.core.times import HOUR_US, MINUTE_US, SECOND, micros
-from dispatcher.money.floors import engaged_due
+from dispatcher.money import floors
 from dispatcher.money.tariffs import rates_of
+from dispatcher.policy.defaults import time_zone_of
 from geo.units import Floats
 from gig.v1 import job_pb2 as job_pb
 from load_tests.research.random_streams import RngStream, draw
@@ -49,7 +50,11 @@ class Outlook:
     def __init__(self, scenario: Scenario) -> None:
         usual = UsualPrices(scenario.day, scenario.behaviour.usual)
         policy, requests, roster = scenario.policy, scenario.day.requests, scenario.day.roster
-        self.usual, self._floor, self._at_us = usual, policy.floor, requests.at_us
+        self.usual, self._at_us = usual, requests.at_us
+        later = (floor for floor in policy.floors if floor.settled != floors.JOB)  # the pay of a job has its top-up
+        terms = floors.terms_between(later, requests.at_us[0], requests.at_us[-1], time_zone_of(policy))
+        self._floors = [one for one in terms if one.counts in (floors.ENGAGED, floors.TRIP)]
+        self.online_floor = max((one.due(HOUR_US, 0) for one in terms if one not in self._floors), default=0)
         self._begins_us, self._ends_us = sorted(roster.online_us), sorted(roster.offline_us)
         pays = [usual.amount(PAY, row) for row in range(len(requests))]
         self._pay_until = list(accumulate(pays, initial=0.0))
@@ -79,7 +84,7 @@ class Outlook:
         self._jobs = MEMORY * self._jobs + (self.usual.amount(PAY, row, job), pay, engaged_s, top_up)
 
     def _top_up(self, pay: float, engaged_s: float, metres: float) -> float:
-        return max(engaged_due(self._floor.engaged, round(engaged_s), round(metres)) - pay, 0.0)
+        return max([0.0, *(one.due(round(engaged_s) * SECOND, round(metres)) - pay for one in self._floors)])
 
     def hourly(self, working: int, now: int) -> tuple[float, float, float]:
         """Return the usual pay for an hour online, then the pay and the top-up for it if ``working`` couriers work.
@@ -172,9 +177,7 @@ class WorkingHours:
         is_working = self._working.get(courier.courier_id) is shift
         working = len(self._working) + (courier.courier_id not in self._working)
         usual, predicted, top_up = self._outlook.hourly(working, now)
-        expected = max(
-            self._luck(shift, predicted) * (predicted + top_up), replay.scenario.policy.floor.per_online_hour
-        )
+        expected = max(self._luck(shift, predicted) * (predicted + top_up), self._outlook.online_floor)
         earned, expected, usual = (amount / self._unit for amount in (shift.earned, expected, usual))
         choice = Work(courier.number, is_working, shift.is_reserve, shift.hours, earned, expected, usual, self._model)
         next_us = min(now + DECIDE_EVERY_US, end_us)

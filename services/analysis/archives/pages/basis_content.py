@@ -8,33 +8,61 @@ from dispatcher.languages import N_
 from services.analysis.archives.pay_check.result import PayCheck, Rate, Source
 from services.analysis.archives.report import Report
 from services.documents.parts import Blank, Block, Bullets, Section, TableBlock, Text
-from services.documents.wording import Wording, printable
+from services.documents.wording import UNKNOWN, Wording, printable
 
 # The names of places that differ between languages.
-_PLACES = (N_("New York City"), N_("California"))
+_PLACES = (
+    N_("New York City"),
+    N_("California"),
+    N_("France"),
+    N_("Germany"),
+    N_("United Kingdom"),
+    N_("Netherlands"),
+    N_("British Columbia"),
+)
 AMOUNTS = {
     "per_hour": N_("minimum wage {amount}"),
     "per_mile_thousandths": N_("{amount} a mile"),
     "per_minute_thousandths": N_("{amount} a minute"),
+    "per_km_thousandths": N_("{amount} a kilometre"),
+    "minimum": N_("at least {amount} a trip"),
 }
 # The parameters of a floor, by the last part of their paths.
 PARAMETERS = {
-    "per_online_hour": N_("Pay for an hour online"),
     "per_hour": N_("Minimum wage"),
     "share_basis_points": N_("Share of the minimum wage"),
-    "period": N_("Pay period"),
+    "length": N_("Pay period"),
     "per_mile_thousandths": N_("Pay for a mile"),
     "per_minute_thousandths": N_("Pay for a minute"),
     "utilisation_basis_points": N_("Utilisation rate"),
     "minimum": N_("Minimum for a trip"),
 }
 _ANY_PARAMETER = N_("Pay floor")
-# Where the check is known to differ from the law, by its place.
+# By law: whom it covers, and where the check is known to differ from it.
 _LIMITS = {
-    "New York City": N_(
+    "nyc-tlc": N_(
         "The check does not apply the higher rates for wheelchair accessible vehicles and for trips out of the city."
     ),
-    "California": N_("The platform's pay periods can begin on other days, which changes the top-up."),
+    "france-rides": N_(
+        "The check adds up each calendar month: hours from acceptance, and kilometres from pickup. A shorter period"
+        " can give a higher top-up."
+    ),
+    "france-deliveries": N_(
+        "It covers deliveries on two or three wheels, and counts the time that the platform estimated. The check "
+        "counts the actual time from acceptance."
+    ),
+    "united-kingdom": N_(
+        "It applies only if you have the legal status of a worker, at this rate from the age of 21. The check "
+        "counts the time online of each calendar month, and deducts no costs."
+    ),
+    "germany": N_("It applies only to employees. The check counts the time online of each calendar month."),
+    "netherlands": N_(
+        "It applies only to employees, at this rate from the age of 21. The check counts the time online of each "
+        "calendar month."
+    ),
+    "british-columbia": N_("The check adds up each calendar month, without the vehicle allowance. More can be due."),
+    "minnesota": N_("The check does not apply the minimum of $5 for a ride. More can be due."),
+    "massachusetts": N_("The check adds up each calendar month. A shorter period can give a higher top-up."),
 }
 _SHOWN_CITIES, _SHOWN_HASHES, _SHOWN_DIGITS = 10, 4, 12
 
@@ -57,12 +85,11 @@ def place_text(report: Report, w: Wording) -> str:
 
 
 def law_text(check: PayCheck, w: Wording) -> str:
-    """Return a sentence that cites the law, or says where the rates come from."""
+    """Return a sentence that cites the law with its limits, or says where the rates come from."""
     if check.statute:
-        return w.gettext("Law: {citation}.", citation=check.statute)
-    return w.gettext(
-        "The rates come from this policy and are the same on every day. The program has not verified them."
-    )
+        law = w.gettext("Law: {citation}.", citation=check.statute)
+        return f"{law} {w.gettext(_LIMITS[check.preset])}" if check.preset in _LIMITS else law
+    return w.gettext("The rates come from this policy. The program has not verified them.")
 
 
 def unverified_text(check: PayCheck, w: Wording) -> str:
@@ -90,7 +117,7 @@ def rate_blocks(check: PayCheck, w: Wording) -> Iterator[Block]:
             [
                 f"{place_name(rate.place, w)}: {_amounts(rate, check.policy_currency, w)}",
                 w.date(rate.first_day),
-                w.date(rate.last_day),
+                w.date(rate.last_day) if rate.last_day else UNKNOWN,
                 f"{status(rate.verified)}; {rate.source or no_source}",
             ]
             for rate in check.rates
@@ -100,7 +127,7 @@ def rate_blocks(check: PayCheck, w: Wording) -> Iterator[Block]:
             "A trip has the rates of the day on which it was accepted. Verified means that the amount and the first "
             "day were compared with the authority's own publication."
         )
-        yield Text(f"{meaning} {w.gettext(_LIMITS[check.place])}")
+        yield Text(meaning)
     if check.sources and check.due is not None:
         yield Bullets([f"{_parameter_name(one, w)} ({status(one.verified)}): {one.source}" for one in check.sources])
     if check.missing_rates:
@@ -119,7 +146,7 @@ def _amounts(rate: Rate, currency: str, w: Wording) -> str:
     def amount(name: str, value: int) -> str:
         return w.rate(value, currency) if name.endswith("_thousandths") else w.money(value, currency)
 
-    return " + ".join(w.gettext(AMOUNTS[name], amount=amount(name, value)) for name, value in rate.amounts.items())
+    return ", ".join(w.gettext(AMOUNTS[name], amount=amount(name, value)) for name, value in rate.amounts.items())
 
 
 def input_section(report: Report, w: Wording) -> Section:

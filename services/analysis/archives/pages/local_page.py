@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from datetime import date
 from decimal import Decimal
 from io import BytesIO
 from pathlib import Path
@@ -35,7 +36,7 @@ from services.documents.pdf import pdf_of
 MAX_UPLOAD_MB = 100
 _TEMPLATE = Path(__file__).with_name("templates") / "local.html"
 _SCRIPT = _TEMPLATE.with_name("drop.js").read_text("utf-8-sig")
-_FIELDS = ("archive", "cost", "rate", "place")
+_FIELDS = ("archive", "cost", "rate", "place", "period")
 _SMALLEST, _LARGEST = Decimal("0.000001"), 1_000_000
 _NO_FILE = N_("No file arrived, or it is empty. Choose the ZIP file from the platform.")
 _TOO_LARGE = N_("The file is larger than {limit} MB. Make a ZIP file with only its CSV files, and choose that one.")
@@ -86,8 +87,12 @@ def _report_on(form: dict[str, bytes], reading: ReadOptions, options: ReportOpti
         raise Refusal(_UNREADABLE, details=str(error)) from error
     if others:
         raise Refusal(_SEVERAL)
-    place = next((name for name in places_of(options.policies) if name.encode() == form["place"]), "")
-    return report_of(records, replace(options, cost_per_km=cost, exchange_rate=rate, place=place))
+    place = next((name for name in places_of(options.policies + options.laws) if name.encode() == form["place"]), "")
+    try:
+        start = date.fromisoformat(form["period"].decode()) if form["period"] else None
+    except ValueError as error:
+        raise Refusal(N_("The first day of a pay period must be a date, such as 2025-03-03.")) from error
+    return report_of(records, replace(options, cost_per_km=cost, exchange_rate=rate, place=place, period_start=start))
 
 
 def _number(field: bytes, least: Decimal, message: str) -> Decimal | None:
@@ -115,6 +120,7 @@ _WORDS = {
     "cost": N_("Optional: what one kilometre costs you, such as 0.30"),
     "rate": N_("Optional: the exchange rate for the pay check. What is 1 {currency} worth in your currency?"),
     "place": N_("Optional: where you worked, or the rule that applies there"),
+    "period": N_("First day of one of your pay periods (optional)"),
     "submit": N_("Show my report"),
     "details": N_("Technical details"),
     "pdf": N_("Download the pay check (PDF)"),
@@ -204,7 +210,7 @@ class LocalPage:
             script=_SCRIPT,
             words=words,
             languages=LANGUAGE_NAMES,
-            places=places_of(policies),
+            places=sorted(set(places_of(policies + self._options.laws))),
             **values,
         )
         return web.Response(text=html, status=status, content_type="text/html")

@@ -18,9 +18,7 @@ from services.analysis.archives.pay_check.result import (
     Note,
     Part,
     PayCheck,
-    PayPeriodTerms,
     Role,
-    TripTerms,
 )
 from services.analysis.archives.report import CountedTrip, Report
 from services.documents.parts import Alert, Block, Section, TableBlock, Text, Tiles
@@ -77,7 +75,7 @@ NOTES = {
 }
 FLOORS = {
     Floor.TRIP: N_("Each trip"),
-    Floor.PAY_PERIOD: N_("Each pay period (time en route or on job)"),
+    Floor.PAY_PERIOD: N_("Each pay period"),
     Floor.SHIFT: N_("Each shift (time online)"),
 }
 # The summary repeats the notes that explain a dash or a bound, or why a sum differs from the report's.
@@ -136,6 +134,16 @@ def pay_summary(report: Report, w: Wording) -> Iterator[Block]:
         rule = w.gettext("The rule of your place is {rule}.", rule=rule_name(check, w))
         yield Text(f"{rule} {basis.law_text(check, w)}")
         yield Tiles(list(zip(pay_head(w), _totals(check, w), strict=True)))
+        if check.top_up_range and len(set(check.top_up_range)) > 1:
+            low, high = (w.money(amount, check.currency) for amount in check.top_up_range)
+            yield Alert(
+                w.gettext(
+                    "The top-up is between {low} and {high}, depending on the day on which your pay periods begin. "
+                    "The tables assume a Monday. Find that day in a statement, and state it (--period-start).",
+                    low=low,
+                    high=high,
+                )
+            )
         if Note.NO_GUARANTEE_FOUND in check.notes:
             yield Alert(w.gettext(NOTES[Note.NO_GUARANTEE_FOUND]))
         if alert := basis.unverified_text(check, w):
@@ -362,25 +370,26 @@ def arithmetic(line: Line, currency: str, w: Wording) -> str:
 def _formula(part: Part, currency: str, w: Wording) -> str:
     terms, result = part.terms, w.money(part.policy_due, currency)
 
-    def for_miles(thousandths: int) -> str:
-        return f"{w.number(float(part.metres / METRES_PER_MILE), 3)} mi × {w.rate(thousandths, currency)}"
-
     def share(basis_points: int) -> str:
         return w.percent(basis_points / 10_000, 2 if basis_points % 100 else 0)
 
-    if isinstance(terms, TripTerms):
-        parts = [for_miles(terms.per_mile_thousandths)] if terms.per_mile_thousandths else []
-        if terms.per_minute_thousandths:
-            parts.append(f"{w.number(part.seconds / 60, 3)} min × {w.rate(terms.per_minute_thousandths, currency)}")
-        formula = " + ".join(parts) or "0"
-        if terms.utilisation_basis_points != 10_000:
-            formula = f"({formula}) ÷ {share(terms.utilisation_basis_points)}"
-        if terms.minimum and part.policy_due == terms.minimum:
-            return w.gettext("{formula}, raised to the minimum of {amount}", formula=formula, amount=result)
-        return f"{formula} = {result}"
-    formula = f"{w.number(part.seconds / 3600, 4)} h × {w.money(terms.per_hour, currency)}"
-    if isinstance(terms, PayPeriodTerms):
-        formula += f" × {share(terms.share_basis_points)}"
-        if terms.per_mile_thousandths:
-            formula += f" + {for_miles(terms.per_mile_thousandths)}"
+    wage = f"{w.number(part.seconds / 3600, 4)} h × {w.money(terms.per_hour, currency)}"
+    if terms.share_basis_points != 10_000:
+        wage += f" × {share(terms.share_basis_points)}"
+    others = [
+        f"{w.number(quantity, 3)} {unit} × {w.rate(rate, currency)}"
+        for quantity, unit, rate in (
+            (float(part.metres / METRES_PER_MILE), "mi", terms.per_mile_thousandths),
+            (part.metres / 1000, "km", terms.per_km_thousandths),
+            (part.seconds / 60, "min", terms.per_minute_thousandths),
+        )
+        if rate
+    ]
+    formula = " + ".join([wage, *others] if terms.per_hour else others)
+    if not formula:
+        return w.gettext("at least {value}", value=result)
+    if terms.utilisation_basis_points != 10_000:
+        formula = f"({formula}) ÷ {share(terms.utilisation_basis_points)}"
+    if terms.minimum and part.policy_due == terms.minimum:
+        return w.gettext("{formula}, raised to the minimum of {amount}", formula=formula, amount=result)
     return f"{formula} = {result}"

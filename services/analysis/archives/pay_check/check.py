@@ -9,11 +9,14 @@ from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
+from functools import partial
 from itertools import groupby
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.money import digits_of
+from dispatcher.core.time_zones import local_day
 from dispatcher.core.times import SECOND
+from dispatcher.money.floors import pay_period
 from dispatcher.money.tariffs import rounded
 from dispatcher.policy import preset, preset_names
 from dispatcher.policy.defaults import time_zone_of
@@ -25,13 +28,13 @@ from services.analysis.archives.pay_check.claims import (
     ComparedWork,
     Pay,
     claims_of,
-    job_floors,
+    covers,
     start_of,
     with_guarantees,
     work_of,
 )
 from services.analysis.archives.pay_check.result import Floor, Line, MissingRate, Note, PayCheck, Role, Source, Week
-from services.analysis.archives.pay_check.statutes import Schedule
+from services.analysis.archives.pay_check.statutes import Schedule, role_of
 from services.analysis.archives.records import Content, Outcome, Trip, WorkRecords
 
 PRESETS = ("nyc-tlc", "prop22", "colorado", "fairwork")
@@ -51,7 +54,7 @@ def check_pay(
 ) -> PayCheck:
     """Return what the work would have earned under the floors of a policy, and what it was paid.
 
-    A preset of ``statutes.toml`` has the rates of each trip's date and place. Any other policy has its own.
+    A law of ``statutes.toml`` has the rates of each trip's date and place. Any other policy has its own.
     ``place``: where all work was done, as ``statutes.places_of`` names it; if empty, the archive's cities count.
     ``exchange_rate``: units of the archive's currency for one unit of the policy's; it counts only if they differ.
     Raise ValueError if it is not a positive number.
@@ -60,25 +63,49 @@ def check_pay(
 
 
 def check_pay_under(
-    records: WorkRecords, policies: Sequence[policy_pb.Policy], exchange_rate: Decimal | None = None, place: str = ""
+    records: WorkRecords,
+    policies: Sequence[policy_pb.Policy],
+    exchange_rate: Decimal | None = None,
+    place: str = "",
+    period_start: date | None = None,
+    laws: Sequence[policy_pb.Policy] = (),
 ) -> list[PayCheck]:
-    """Return ``check_pay`` for each policy, the worker's own rule first. Payments are matched to trips only once."""
+    """Return ``check_pay`` for each policy, the worker's own rule first. Payments are matched to trips only once.
+
+    ``period_start``: a day on which a pay period began. ``laws``: more policies, checked only where they can apply.
+    """
     if exchange_rate is not None and not (exchange_rate.is_finite() and exchange_rate > 0):
         raise ValueError(f"the exchange rate must be a positive number, not {exchange_rate}")
     work = work_of(records)
-    checks = [_check(records, work, policy, number, exchange_rate, place) for number, policy in enumerate(policies, 1)]
+    roles = [role_of(policy, records, place) for policy in (*policies, *laws)]
+    checks = []
+    for number, (policy, role) in enumerate(zip((*policies, *laws), roles, strict=True), 1):
+        is_local = role is (Role.OWN if Role.OWN in roles else Role.POSSIBLE)
+        if number > len(policies) and not (is_local and _has_work_under(policy, work)):
+            continue
+        check_from = partial(_check, records, work, Schedule(policy, records, place), number, exchange_rate)
+        check = check_from(first_day := str(period_start or policy.pay_period.first_day))
+        days = policy.pay_period.length.ToTimedelta().days
+        if days > 1 and not first_day and role is Role.OWN and check.top_up is not None:
+            top_ups = [check_from(str(date(1970, 1, 1 + day))).top_up or 0 for day in range(days)]
+            check = replace(check, top_up_range=(min(top_ups), max(top_ups)))
+        checks.append(check)
     return sorted(checks, key=lambda check: list(Role).index(check.role))
+
+
+def _has_work_under(policy: policy_pb.Policy, work: ComparedWork) -> bool:
+    return not work.trips or any(covers(floor, trip) for floor in policy.floors for trip in work.trips)
 
 
 def _check(
     records: WorkRecords,
     work: ComparedWork,
-    policy: policy_pb.Policy,
+    schedule: Schedule,
     number: int,
     exchange_rate: Decimal | None,
-    place: str,
+    first_day: str,
 ) -> PayCheck:
-    schedule = Schedule(policy, records, place)
+    policy = schedule.policy
     currency, zone = records.currency or policy.currency_code, ZoneInfo(records.time_zone)
     notes = Counter(work.notes)
     rate = Decimal(1)
@@ -86,10 +113,13 @@ def _check(
         rate = exchange_rate or rate
         notes[Note.CURRENCY_ONE_TO_ONE] = int(exchange_rate is None)
     factor = Fraction(rate) * Fraction(10) ** (digits_of(currency) - digits_of(policy.currency_code))
-    claims = claims_of(work, schedule, time_zone_of(policy) if policy.time_zone else zone, notes)
+    period = policy_pb.PayPeriod(length=policy.pay_period.length, first_day=first_day)
+    period_at = partial(pay_period, period, zone=time_zone_of(policy) if policy.time_zone else zone)
+    claims = claims_of(work, schedule, period_at, notes)
     notes[Note.NO_FLOOR] = int(not claims)
-    kinds = set(job_floors(policy.floor)) if set(claims) == {Floor.TRIP} else {False, True}
-    covered = [trip for trip in work.trips if trip.outcome is Outcome.COMPLETED and trip.is_delivery in kinds]
+    completed = [trip for trip in work.trips if trip.outcome is Outcome.COMPLETED]
+    covered = [trip for trip in completed if not claims or any(covers(floor, trip) for floor in policy.floors)]
+    notes[Note.TRIPS_NOT_COVERED] = len(completed) - len(covered)
     missing = tuple(_missing_rates(covered, schedule))
     notes[Note.TRIPS_WITHOUT_RATE] = sum(one.trips for one in missing)
     _note_wages(covered, schedule, notes)
@@ -97,8 +127,8 @@ def _check(
     notes[Note.ROWS_LEFT_OUT] = sum(lost_rows(file).total() for file in records.files if file.content in used)
     work = with_guarantees(work, claims.get(Floor.PAY_PERIOD), notes)
     if any(claims.values()):
-        work = _without_pay_of_other_work(work, schedule, kinds)
-    settled = _settled([claim for found in claims.values() for claim in found or ()], work, factor)
+        work = _without_pay_of_other_work(work, schedule, {trip.is_delivery for trip in covered})
+    settled = _settled([claim for found in claims.values() for claim in found], work, factor)
     lines = tuple(line for _, line in settled)
     sums = {kind: sum(ln.due for ln in lines if ln.floor is kind) for kind in claims if claims[kind]}
     highest = max(sums, key=sums.__getitem__, default=None)
@@ -116,7 +146,7 @@ def _check(
         statute=schedule.statute.citation if schedule.statute else None,
         place=schedule.statute.place if schedule.statute else None,
         rates=tuple(sorted(schedule.used, key=lambda rate: (list(rate.amounts), rate.place, rate.first_day))),
-        sources=tuple(_sources(policy, schedule)),
+        sources=tuple(_sources(policy)),
         missing_rates=missing,
         currency=currency,
         policy_currency=policy.currency_code,
@@ -139,17 +169,15 @@ def _status(notes: Counter[Note]) -> Status:
     return Status.BOUNDED if any(notes[gap] for gap in GAPS) else Status.EXACT
 
 
-def _sources(policy: policy_pb.Policy, schedule: Schedule) -> Iterator[Source]:
-    """Yield the sources of the floor's parameters, except those that the table of rates replaces.
+def _sources(policy: policy_pb.Policy) -> Iterator[Source]:
+    """Yield the sources of the parameters of the floors.
 
     A file inherits the sources of its preset even if it changes the values, so only its own sources count.
     """
-    dated = {name for rate in (schedule.statute.rates if schedule.statute else ()) for name in rate.amounts}
-    replaced = {f"floor.engaged.{name}" for name in dated} | ({"floor.per_job"} if dated else set())
     presets = [preset(name) for name in preset_names()]
     inherited = set() if policy in presets else {one.source for other in presets for one in other.sources}
     for one in policy.sources:
-        if one.parameter.startswith("floor") and one.parameter not in replaced and one.source not in inherited:
+        if one.parameter.startswith(("floor", "pay_period")) and one.source not in inherited:
             yield Source(one.parameter, one.source, one.verified)
 
 
@@ -160,12 +188,12 @@ def _missing_rates(trips: list[Trip], schedule: Schedule) -> Iterator[MissingRat
     )
     for (place, is_missing), run in groupby(placed, key=lambda one: (one[0], one[2])):
         if is_missing:
-            days = [schedule.day_of(time_us) for _, time_us, _ in run]
+            days = [local_day(time_us, schedule.zone) for _, time_us, _ in run]
             yield MissingRate(place, days[0], days[-1], len(days))
 
 
 def _note_wages(trips: list[Trip], schedule: Schedule, notes: Counter[Note]) -> None:
-    for trip in trips:
+    for trip in trips if schedule.statute and schedule.statute.cities_with_rates() else ():
         for rate in schedule.rates_at(start_of(trip), trip.city) or ():
             if "per_hour" in rate.amounts and schedule.statute:
                 notes[Note.STATE_WAGE if rate.place == schedule.statute.place else Note.CITY_WAGE] += 1
@@ -283,7 +311,7 @@ def _converted(amount: int, factor: Fraction) -> int:
 
 
 def _monday(time_us: int, zone: ZoneInfo) -> date:
-    day = datetime.fromtimestamp(time_us // SECOND, zone).date()
+    day = local_day(time_us, zone)
     return day - timedelta(days=day.weekday())
 
 

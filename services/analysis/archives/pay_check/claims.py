@@ -6,7 +6,6 @@ from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import tzinfo
 from functools import partial
 from itertools import accumulate, pairwise
 from typing import NamedTuple
@@ -17,7 +16,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from services.analysis.archives.figures.matching import MATCH_US, is_pay, unpaid_trips, weekly_pay
 from services.analysis.archives.figures.timeline import Span, merged
-from services.analysis.archives.pay_check.result import Floor, Note, Part, PayPeriodTerms, ShiftTerms, Terms, TripTerms
+from services.analysis.archives.pay_check.result import Floor, Note, Part
 from services.analysis.archives.pay_check.statutes import Schedule
 from services.analysis.archives.records import Outcome, Payment, Period, State, Trip, WorkRecords
 
@@ -147,17 +146,14 @@ def _nearest(times: Sequence[int], payments: Sequence[Payment]) -> list[int | No
 
 # A shorter gap between two periods online does not end a shift. The gap itself does not count as time online.
 SHIFT_GAP_US = 60 * SECOND
+# Returns the terms of one floor at a time in a city, or None if a rate is missing.
+TermsAt = Callable[[int, str], floors.Terms | None]
 
 
 @dataclass(slots=True)
 class Work:
-    """Work with the same rates.
+    """Work with the same rates. ``spans``: the time that counts. ``distances``: (time, metres)."""
 
-    ``formula``: maps seconds and metres to minor units of the policy's currency. ``spans``: the time that counts.
-    ``distances``: (time, metres).
-    """
-
-    formula: Callable[[int, int], int]
     spans: list[Span] = field(default_factory=list)
     distances: list[tuple[int, float]] = field(default_factory=list)
 
@@ -173,7 +169,7 @@ class Claim:
     floor: Floor
     start_us: int
     end_us: int
-    work: dict[Terms, Work] = field(default_factory=dict)
+    work: dict[floors.Terms, Work] = field(default_factory=dict)
     trip: int | None = None
     pay_span: Span = (0, 0)
 
@@ -182,7 +178,11 @@ class Claim:
         for terms, work in self.work.items():
             seconds = sum(min(end, time_us) - start for start, end in work.spans if start < time_us) // SECOND
             metres = round(sum(metres for at_us, metres in work.distances if at_us <= time_us))
-            yield Part(terms, seconds, metres, work.formula(seconds, metres))
+            yield Part(terms, seconds, metres, terms.due(seconds * SECOND, metres))
+
+    def due(self) -> int:
+        """Return the whole amount due, in minor units of the policy's currency."""
+        return sum(part.policy_due for part in self.until(self.end_us))
 
     def last_us(self) -> int:
         """Return the last moment of work."""
@@ -191,21 +191,27 @@ class Claim:
 
 
 def claims_of(
-    work: ComparedWork, schedule: Schedule, zone: tzinfo, notes: Counter[Note]
-) -> dict[Floor, list[Claim] | None]:
-    """Return the claims under each floor of a policy, and add to ``notes``. None: the archive lacks the records.
+    work: ComparedWork, schedule: Schedule, period_at: Callable[[int], Span], notes: Counter[Note]
+) -> dict[Floor, list[Claim]]:
+    """Return the claims under the floors of a policy, and add to ``notes``. ``period_at``: finds a pay period.
 
-    A trip has the rates of its city on the day of its acceptance. Work without a rate is in no claim.
+    A trip has the rates of its city on the day of its acceptance. Work without a rate is in no claim. Of several
+    floors for the same trip, pay period or shift, the highest counts.
     """
-    claims: dict[Floor, list[Claim] | None] = {}
-    rules = schedule.floor
-    if job_floors(rules):
-        claims[Floor.TRIP] = _trips(work, schedule, notes)
-    if rules.engaged.per_hour or rules.engaged.per_mile_thousandths:
-        claims[Floor.PAY_PERIOD] = _pay_periods(work, schedule, zone, notes)
-    if rules.per_online_hour:
-        claims[Floor.SHIFT] = _shifts(work, rules.per_online_hour, notes)
-    return claims
+    claims: dict[Floor, dict[tuple[int, int | None], Claim]] = {}
+    for kind, settled, divide in (
+        (Floor.TRIP, floors.JOB, _trips),
+        (Floor.PAY_PERIOD, floors.PAY_PERIOD, partial(_pay_periods, period_at)),
+        (Floor.SHIFT, floors.SHIFT, _shifts),
+    ):
+        for index, floor in enumerate(schedule.policy.floors):
+            if floor.settled == settled:
+                highest, noted = claims.setdefault(kind, {}), Counter[Note]()
+                for claim in divide(work, floor, partial(schedule.terms_at, index), noted):
+                    key = claim.end_us, claim.trip
+                    highest[key] = max(highest[key], claim, key=Claim.due) if key in highest else claim
+                notes |= noted
+    return {kind: list(found.values()) for kind, found in claims.items()}
 
 
 def with_guarantees(work: ComparedWork, periods: list[Claim] | None, notes: Counter[Note]) -> ComparedWork:
@@ -231,79 +237,76 @@ def with_guarantees(work: ComparedWork, periods: list[Claim] | None, notes: Coun
     return replace(work, pay=sorted(work.pay + credited, key=lambda one: one.time_us))
 
 
-def job_floors(rules: policy_pb.PayFloor) -> dict[bool, policy_pb.JobFloor]:
-    """Return the floors of trips, by whether the trip is a delivery."""
-    rows = [row for row in rules.per_job if row.per_mile_thousandths or row.per_minute_thousandths or row.minimum]
-    return {row.kind == types_pb.JOB_KIND_DELIVERY: row for row in rows}
+def covers(floor: policy_pb.PayFloor, trip: Trip) -> bool:
+    """Return whether a floor applies to the kind of a trip."""
+    return floor.kind != (types_pb.JOB_KIND_RIDE if trip.is_delivery else types_pb.JOB_KIND_DELIVERY)
 
 
-def _trips(work: ComparedWork, schedule: Schedule, notes: Counter[Note]) -> list[Claim] | None:
-    if not work.trips:
-        notes[Note.NO_TRIPS] = 1
-        return None
-    claims = []
+def _span_of(trip: Trip, floor: policy_pb.PayFloor) -> Span:
+    start = trip.pickup_us if floor.counts == floors.TRIP else start_of(trip)
+    return min(start or end_of(trip), end_of(trip)), end_of(trip)
+
+
+def _metres_of(trip: Trip, terms: floors.Terms, notes: Counter[Note], *, needs_times: bool) -> float:
+    """Return the distance of a trip that counts, and note what the trip lacks."""
+    legs = {floors.TRIP: [trip.metres], floors.ENGAGED: [trip.to_pickup_metres, trip.metres]}.get(terms.counts, [])
+    start = trip.pickup_us if terms.counts == floors.TRIP else trip.accept_us
+    lacks_time = needs_times and (terms.per_hour or terms.per_minute_thousandths) and None in (start, trip.dropoff_us)
+    lacks_distance = (terms.per_mile_thousandths or terms.per_km_thousandths) and None in legs
+    notes[Note.TRIPS_INCOMPLETE] += trip.outcome is Outcome.COMPLETED and bool(lacks_distance or lacks_time)
+    notes[Note.TIME_FROM_REQUEST] += bool(lacks_time and terms.counts != floors.TRIP and not start and trip.request_us)
+    return sum(filter(None, legs))
+
+
+def _trips(work: ComparedWork, floor: policy_pb.PayFloor, terms_at: TermsAt, notes: Counter[Note]) -> Iterator[Claim]:
+    notes[Note.NO_TRIPS] = int(not work.trips)
     for index, trip in enumerate(work.trips):
-        if trip.outcome is not Outcome.COMPLETED:
-            continue
-        if trip.is_delivery not in job_floors(schedule.floor):
-            notes[Note.TRIPS_NOT_COVERED] += 1
-            continue
-        if (rules := schedule.floor_at(start_of(trip), trip.city)) is None:
-            continue
-        row = job_floors(rules)[trip.is_delivery]
-        lacks_time = row.per_minute_thousandths and None in (trip.pickup_us, trip.dropoff_us)
-        notes[Note.TRIPS_INCOMPLETE] += bool(lacks_time or (row.per_mile_thousandths and trip.metres is None))
-        end = end_of(trip)
-        start = end if trip.pickup_us is None else min(trip.pickup_us, end)
-        terms = TripTerms(
-            row.per_mile_thousandths, row.per_minute_thousandths, row.utilisation_basis_points, row.minimum
-        )
-        done = Work(partial(floors.job_due, row), [(start, end)], [(end, trip.priced_metres or trip.metres or 0)])
-        claims.append(Claim(Floor.TRIP, start, end, {terms: done}, index))
-    return claims
+        if trip.outcome is Outcome.COMPLETED and covers(floor, trip) and (terms := terms_at(start_of(trip), trip.city)):
+            start, end = _span_of(trip, floor)
+            metres = _metres_of(replace(trip, metres=trip.priced_metres or trip.metres), terms, notes, needs_times=True)
+            yield Claim(Floor.TRIP, start, end, {terms: Work([(start, end)], [(end, metres)])}, index)
 
 
-def _pay_periods(work: ComparedWork, schedule: Schedule, zone: tzinfo, notes: Counter[Note]) -> list[Claim] | None:
-    if not work.trips:
-        notes[Note.NO_TRIPS] = 1
-        if not work.periods:
-            return None
-    rule = schedule.floor.engaged
+def _pay_periods(
+    period_at: Callable[[int], Span],
+    work: ComparedWork,
+    floor: policy_pb.PayFloor,
+    terms_at: TermsAt,
+    notes: Counter[Note],
+) -> Iterator[Claim]:
+    notes[Note.NO_TRIPS] = int(floor.counts != floors.ONLINE and not work.trips)
+    notes[Note.NO_ONLINE_TIME] = int(floor.counts == floors.ONLINE and not work.periods)
     claims: dict[int, Claim] = {}
 
-    def work_at(time_us: int, rates: policy_pb.EngagedFloor) -> Work:
-        start, end = floors.pay_period(rule, time_us, zone)
+    def work_at(time_us: int, terms: floors.Terms) -> Work:
+        start, end = period_at(time_us)
         claim = claims.setdefault(end, Claim(Floor.PAY_PERIOD, start, end, pay_span=(start - 1, end - 1)))
-        terms = PayPeriodTerms(rates.share_basis_points, rates.per_hour, rates.per_mile_thousandths)
-        return claim.work.setdefault(terms, Work(partial(floors.engaged_due, rates)))
+        return claim.work.setdefault(terms, Work())
 
-    on_trips = [(start_of(trip), end_of(trip)) for trip in work.trips]
-    engaged = [(period.start_us, period.end_us) for period in work.periods if period.state is not State.WAITING]
-    for start, end, rules in _by_trip(merged(engaged or on_trips), work.trips, schedule):
+    trips = [trip for trip in work.trips if covers(floor, trip)]
+    states = {floors.ONLINE: {*State}, floors.ENGAGED: {*State} - {State.WAITING}, floors.TRIP: {State.ON_JOB}}
+    # Periods do not say which kind of trip they are for.
+    timed = [
+        (one.start_us, one.end_us)
+        for one in work.periods
+        if one.state in states[floor.counts] and len(trips) == len(work.trips)
+    ]
+    for start, end, terms in _by_trip(merged(timed or [_span_of(trip, floor) for trip in trips]), trips, terms_at):
         at_us = start
         while at_us < end:
-            until_us = min(end, floors.pay_period(rule, at_us, zone)[1])
-            work_at(at_us, rules.engaged).spans.append((at_us, until_us))
+            until_us = min(end, period_at(at_us)[1])
+            work_at(at_us, terms).spans.append((at_us, until_us))
             at_us = until_us
-    incomplete = 0
-    for trip in work.trips:
-        if (found := schedule.floor_at(start_of(trip), trip.city)) is None:
-            continue
-        metres = (trip.to_pickup_metres or 0) + (trip.metres or 0)
-        work_at(end_of(trip), found.engaged).distances.append((end_of(trip), metres))
-        lacks_distance = rule.per_mile_thousandths and None in (trip.to_pickup_metres, trip.metres)
-        lacks_time = not engaged and None in (trip.accept_us, trip.dropoff_us)
-        notes[Note.TIME_FROM_REQUEST] += not engaged and trip.accept_us is None and trip.request_us is not None
-        incomplete += trip.outcome is Outcome.COMPLETED and bool(lacks_distance or lacks_time)
-    notes[Note.TRIPS_INCOMPLETE] = max(notes[Note.TRIPS_INCOMPLETE], incomplete)
-    if rule.per_mile_thousandths:
-        notes[Note.TRIPS_OVERLAP] = _sharing(work.trips)
-    return list(claims.values())
+    for trip in trips:
+        if found := terms_at(start_of(trip), trip.city):
+            metres = _metres_of(trip, found, notes, needs_times=not timed)
+            work_at(end_of(trip), found).distances.append((end_of(trip), metres))
+    if any(rate.per_mile_thousandths or rate.per_km_thousandths for rate in floor.rates):
+        notes[Note.TRIPS_OVERLAP] = _sharing(trips)
+    yield from claims.values()
 
 
-def _by_trip(
-    spans: Sequence[Span], trips: list[Trip], schedule: Schedule
-) -> Iterator[tuple[int, int, policy_pb.PayFloor]]:
+def _by_trip(spans: Sequence[Span], trips: list[Trip], terms_at: TermsAt) -> Iterator[tuple[int, int, floors.Terms]]:
     """Cut spans where trips end, and yield each piece that has rates: those of the earliest trip in progress.
 
     Time between trips has the rates of its own day, in the city of the next trip or else of the last one.
@@ -317,8 +320,8 @@ def _by_trip(
                 until_us, since_us, city = min(end, ends[index]), min(at_us, start_of(trips[index])), trips[index].city
             else:
                 until_us, since_us, city = end, at_us, trips[-1].city if trips else ""
-            if (rules := schedule.floor_at(since_us, city)) is not None:
-                yield at_us, until_us, rules
+            if terms := terms_at(since_us, city):
+                yield at_us, until_us, terms
             at_us = until_us
 
 
@@ -331,23 +334,16 @@ def _sharing(trips: list[Trip]) -> int:
     return sum(pickup < end for (pickup, _), end in zip(aboard[1:], ends, strict=False))
 
 
-def _shifts(work: ComparedWork, per_hour: int, notes: Counter[Note]) -> list[Claim] | None:
+def _shifts(work: ComparedWork, _floor: policy_pb.PayFloor, terms_at: TermsAt, notes: Counter[Note]) -> Iterator[Claim]:
     claims: list[Claim] = []
-    terms = ShiftTerms(per_hour)
-    for start, end in merged((one.start_us, one.end_us) for one in work.periods if one.start_us < one.end_us):
+    online = merged((one.start_us, one.end_us) for one in work.periods if one.start_us < one.end_us)
+    notes[Note.NO_ONLINE_TIME] = int(not online)
+    for start, end, terms in _by_trip(online, work.trips, terms_at):
         if not claims or start - claims[-1].end_us >= SHIFT_GAP_US:
-            claims.append(Claim(Floor.SHIFT, start, end, {terms: Work(partial(_online_due, per_hour))}))
+            claims.append(Claim(Floor.SHIFT, start, end))
         claims[-1].end_us = end
-        claims[-1].work[terms].spans.append((start, end))
-    if not claims:
-        notes[Note.NO_ONLINE_TIME] = 1
-        return None
+        claims[-1].work.setdefault(terms, Work()).spans.append((start, end))
     # Pay that is booked between two shifts belongs to the earlier one.
     boundaries = [-(2**63), *(claim.start_us - 1 for claim in claims[1:]), 2**63]
-    for claim, span in zip(claims, pairwise(boundaries), strict=True):
-        claim.pay_span = span
-    return claims
-
-
-def _online_due(per_hour: int, seconds: int, _metres: int) -> int:
-    return floors.online_due(per_hour, seconds)
+    for claim, span in zip(claims, pairwise(boundaries), strict=False):
+        yield replace(claim, pay_span=span)

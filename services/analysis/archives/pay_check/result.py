@@ -11,6 +11,7 @@ from datetime import date
 from decimal import Decimal
 from enum import Enum
 
+from dispatcher.money.floors import Terms
 from services.analysis.archives.figures.figure import Status
 
 
@@ -79,44 +80,12 @@ class Note(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class TripTerms:
-    """(per mile x miles + per minute x minutes) / utilisation, and at least the minimum.
-
-    Rates are in thousandths of a minor unit.
-    """
-
-    per_mile_thousandths: int
-    per_minute_thousandths: int
-    utilisation_basis_points: int
-    minimum: int
-
-
-@dataclass(frozen=True, slots=True)
-class PayPeriodTerms:
-    """Share x per hour x engaged hours + per mile x engaged miles."""
-
-    share_basis_points: int
-    per_hour: int
-    per_mile_thousandths: int
-
-
-@dataclass(frozen=True, slots=True)
-class ShiftTerms:
-    """Per hour x hours online."""
-
-    per_hour: int
-
-
-Terms = TripTerms | PayPeriodTerms | ShiftTerms
-
-
-@dataclass(frozen=True, slots=True)
 class Rate:
     """A row of ``statutes.toml``. ``amounts``: by the names of a floor's parameters, and in their units."""
 
     place: str
     first_day: date
-    last_day: date
+    last_day: date | None
     amounts: dict[str, int]
     source: str
     verified: bool
@@ -221,3 +190,6 @@ class PayCheck:
     notes: dict[Note, int]
     weeks: tuple[Week, ...]
     lines: tuple[Line, ...]
+    # The lowest and the highest top-up over all days on which pay periods can begin. Only under the worker's own rule,
+    # and if that day is unknown.
+    top_up_range: tuple[int, int] | None = None

@@ -1,72 +1,37 @@
-"""The laws behind presets: where they apply, and their rates by date and place."""
+"""Find the laws of a worker's place, and the rates of each day and city."""
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import date
 from functools import cache
-from pathlib import Path
-from typing import Any
 from zoneinfo import ZoneInfo
 
-from dispatcher.core.times import SECOND
-from dispatcher.policy import preset
+from google.protobuf.json_format import ParseDict
+
+from dispatcher.core.time_zones import local_day
+from dispatcher.money import floors
+from dispatcher.policy import load, preset_names
+from dispatcher.policy.statutes import Statute, statutes
 from gig.v1 import policy_pb2 as policy_pb
 from services.analysis.archives.pay_check.result import Rate, Role
 from services.analysis.archives.records import WorkRecords
 
 
-@dataclass(frozen=True, slots=True)
-class Statute:
-    """A table of ``statutes.toml``, which describes the fields."""
-
-    citation: str
-    place: str
-    time_zone: str
-    cities: Sequence[str]
-    rates: Sequence[Rate]
-
-    def places(self) -> list[str]:
-        """Return the place of the law, the cities with rates of their own, and the other cities."""
-        return list(dict.fromkeys([self.place, *(rate.place for rate in self.rates), *self.cities]))
-
-    def place_named(self, name: str) -> str | None:
-        """Return the place with this name in any case, or None if the law is not known to apply there."""
-        return next((place for place in self.places() if place.casefold() == name.casefold()), None)
-
-    def rates_on(self, day: date, place: str) -> tuple[Rate, ...] | None:
-        """Return the rows that give all amounts of a day at a place, or None if one is missing.
-
-        A city that has its own rows for an amount never gets that of the state.
-        """
-        own = [rate for rate in self.rates if rate.place == place]
-        local = {name for rate in own for name in rate.amounts}
-        rows = own + [rate for rate in self.rates if rate.place == self.place and local.isdisjoint(rate.amounts)]
-        found = tuple(rate for rate in rows if rate.first_day <= day <= rate.last_day)
-        needed = {name for rate in rows for name in rate.amounts}
-        return found if {name for rate in found for name in rate.amounts} == needed else None
+def rule(name_or_path: str) -> policy_pb.Policy:
+    """Return a preset, the policy of a file, or a policy with only the floors of a law. Raise PolicyError."""
+    is_law = name_or_path in statutes() and name_or_path not in preset_names()
+    return _law(name_or_path, "") if is_law else load(name_or_path)
 
 
 @cache
-def statutes() -> dict[str, Statute]:
-    """Return the laws by the names of their presets."""
-
-    def rate(name: str, row: dict[str, Any]) -> Rate:
-        days = row.pop("place"), row.pop("first_day"), row.pop("last_day")
-        source, verified = row.pop("source", ""), row.pop("verified", False)
-        declared = _rated(preset(name).floor)
-        amounts = {key: getattr(declared, key) if amount == "preset" else amount for key, amount in row.items()}
-        return Rate(*days, amounts, source, verified)
-
-    tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8-sig"))
-    return {name: Statute(**one | {"rates": [rate(name, row) for row in one["rates"]]}) for name, one in tables.items()}
+def _law(name: str, city: str) -> policy_pb.Policy:
+    return ParseDict(statutes()[name].tables(city), policy_pb.Policy(name=name))
 
 
 def statute_of(policy: policy_pb.Policy) -> Statute | None:
-    """Return the law behind a preset. A policy that differs from its preset has none, and keeps its own rates."""
-    return statutes()[policy.name] if policy.name in statutes() and policy == preset(policy.name) else None
+    """Return the law behind a rule. A policy that differs from the rule of its name has none."""
+    return statutes()[policy.name] if policy.name in statutes() and policy == rule(policy.name) else None
 
 
 def places_of(policies: Sequence[policy_pb.Policy]) -> list[str]:
@@ -94,54 +59,57 @@ def role_of(policy: policy_pb.Policy, records: WorkRecords, place: str) -> Role:
 
 
 class Schedule:
-    """The floors of one policy for one worker, by time and city. ``used``: the rows that ``floor_at`` has applied.
+    """The floors of one policy for one worker, by time and city. ``used``: the rows that ``terms_at`` has applied.
 
     Only the worker's own rule follows the cities. A comparison moves all work to the place of its law.
     """
 
     def __init__(self, policy: policy_pb.Policy, records: WorkRecords, place: str) -> None:
         self.statute, self.role = statute_of(policy), role_of(policy, records, place)
-        self.floor = policy.floor
+        self.policy = policy
         self.used: list[Rate] = []
-        self._stated, self._zone = place, ZoneInfo(records.time_zone)
-        self._rates_on = cache(self._look_up)
-
-    def day_of(self, time_us: int) -> date:
-        """Return the worker's local date."""
-        return datetime.fromtimestamp(time_us // SECOND, self._zone).date()
+        self._stated, self.zone = place, ZoneInfo(records.time_zone)
+        self._floors_on = cache(self._look_up)
 
     def place_of(self, city: str) -> str:
         """Return the place whose rates count for work in a city, which is empty if the archive names none."""
         named = (self._stated or city) if self.role is Role.OWN else ""
         return (self.statute.place_named(named) or named or self.statute.place) if self.statute else named
 
-    def rates_at(self, time_us: int, city: str) -> tuple[Rate, ...] | None:
-        """Return the rows for work at a time in a city. None: a rate is missing. Empty: the policy's rates count."""
-        return self._rates_on(self.day_of(time_us), city)
+    def rates_at(self, time_us: int, city: str) -> list[Rate] | None:
+        """Return the law's rows for work at a time in a city, or None if all floors lack a rate."""
+        found = self._floors_on(local_day(time_us, self.zone), city)
+        return [rate for _, rates in found.values() for rate in rates] if found or not self.policy.floors else None
 
-    def floor_at(self, time_us: int, city: str) -> policy_pb.PayFloor | None:
-        """Return the floor for work at a time in a city, or None if a rate is missing."""
-        rates = self.rates_at(time_us, city)
-        self.used += [rate for rate in rates or () if rate not in self.used]
-        return None if rates is None else _with_rates(self.floor, rates)
+    def terms_at(self, index: int, time_us: int, city: str) -> floors.Terms | None:
+        """Return the terms of the floor with this index for work at a time in a city, or None if a rate is missing."""
+        terms, rates = self._floors_on(local_day(time_us, self.zone), city).get(index, (None, []))
+        self.used += [rate for rate in rates if rate not in self.used]
+        return terms
 
-    def _look_up(self, day: date, city: str) -> tuple[Rate, ...] | None:
-        if self.statute is None or not self.statute.rates:
-            return ()
-        place = self.place_of(city)
-        return self.statute.rates_on(day, place) if place in self.statute.places() else None
+    def _look_up(self, day: date, city: str) -> dict[int, tuple[floors.Terms, list[Rate]]]:
+        """Return the terms and the law's rows of each floor whose rates are known on a day, by its index."""
+        place, law = self.place_of(city), self.statute
+        if law and place not in law.places():
+            return {}
+        found = {}
+        for index, floor in enumerate((_law(self.policy.name, place) if law else self.policy).floors):
+            rows = floors.rates_on(floor, str(day)).values()
+            is_whole = len(rows) == len(floors.rates_on(floor, str(date.max))) if law else bool(rows)
+            if is_whole and not any("" < row.last_day < str(day) for row in rows):
+                found[index] = (
+                    floors.terms_on(floor, str(day)),
+                    [_rate(row, law) for row in floor.rates if law and row in rows],
+                )
+        return found
 
 
-def _with_rates(floor: policy_pb.PayFloor, rates: Sequence[Rate]) -> policy_pb.PayFloor:
-    """Return a copy of a floor with the amounts of these rows."""
-    changed = policy_pb.PayFloor()
-    changed.CopyFrom(floor)
-    for rate in rates:
-        for name, amount in rate.amounts.items():
-            setattr(_rated(changed), name, amount)
-    return changed
-
-
-def _rated(floor: policy_pb.PayFloor) -> policy_pb.JobFloor | policy_pb.EngagedFloor:
-    """Return the part of a law's floor that holds its rates."""
-    return floor.per_job[0] if floor.per_job else floor.engaged
+def _rate(row: policy_pb.FloorRate, law: Statute) -> Rate:
+    return Rate(
+        row.place or law.place,
+        date.fromisoformat(row.first_day),
+        date.fromisoformat(row.last_day) if row.last_day else None,
+        {name: getattr(row, name) for name in floors.AMOUNTS if row.HasField(name)},
+        row.source,
+        row.verified,
+    )

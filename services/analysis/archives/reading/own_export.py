@@ -27,6 +27,7 @@ from dispatcher.measures.measures import Measures
 from dispatcher.measures.records.couriers import EN_ROUTE, ON_JOB, WAITING, CourierRecord
 from dispatcher.measures.records.jobs import PAY_LINES, LiveJob
 from dispatcher.measures.records.records import Records
+from dispatcher.policy.removed import convert_floor
 from geo.units import E7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import earlier_pb2 as earlier_pb
@@ -137,6 +138,8 @@ class Replay:
                 raise ValueError("the currency is unknown")
             case "policy_set" if (zone := event.policy_set.policy.time_zone) and not is_zone(zone):
                 raise ValueError("the time zone is unknown")
+            case "policy_set":
+                convert_floor(event.policy_set.policy)
             case "courier_online":
                 online = event.courier_online
                 online.courier_number, self.courier_id = NUMBER, online.courier_id

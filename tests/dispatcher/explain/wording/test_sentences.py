@@ -63,10 +63,14 @@ def test_a_quantity_keeps_all_its_digits(write, values: tuple[object, ...], engl
 
 
 def test_the_arithmetic_of_a_guarantee_is_translated_with_its_inner_parts() -> None:
-    rule = policy_pb.JobFloor(
-        per_mile_thousandths=136_000, per_minute_thousandths=58_300, utilisation_basis_points=5800, minimum=500
+    rule = floors.Terms(
+        floors.TRIP,
+        per_mile_thousandths=136_000,
+        per_minute_thousandths=58_300,
+        utilisation_basis_points=5800,
+        minimum=500,
     )
-    line = floors.job(rule, 4720, 610 * SECOND, 300, "USD")
+    line = floors.top_up([rule], {floors.TRIP: (610 * SECOND, 4720)}, 300, "USD")
     assert line is not None
     assert plain(sentence_of(line, GERMAN)) == (
         "Garantie pro Fahrt: (1,36 $/Meile × 2,933 Meilen + 0,583 $/min × 10 min 10 s) / 58 % Auslastung, "

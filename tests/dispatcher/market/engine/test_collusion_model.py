@@ -19,6 +19,7 @@ from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.state.changes import ASKED
+from dispatcher.money.floors import SHIFT, settled_by
 from geo.travel.models import one_great_circle_m
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -253,7 +254,7 @@ class Collusion(Model):
         self.the_log_breaks_no_invariant()
         rate, floor, online_us = 0, 0, 0
         for event in self.bench.log:
-            rate = max(rate, event.policy_set.policy.floor.per_online_hour)
+            rate = max([rate, *(one.rates[0].per_hour for one in settled_by(SHIFT, event.policy_set.policy))])
             if event.HasField("courier_online"):
                 online_us = micros(event.time)
             elif event.HasField("courier_offline"):

@@ -16,6 +16,7 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
 from gig.v1.rating_service_pb2 import RateJobRequest
+from tests.support.floors import shift_floor
 from tests.support.kit import HERE, THERE, Bench, call_by, spec
 
 FAR = (41.5, -73.0)
@@ -225,7 +226,7 @@ def test_a_late_cancellation_pays_the_courier_and_an_early_one_is_free() -> None
 
 def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> None:
     chosen = policy.load("plain")
-    chosen.floor.per_online_hour = 2100
+    chosen.floors.append(shift_floor(2100))
     bench = Bench(chosen)
     bench.online()
     bench.wait(3600)

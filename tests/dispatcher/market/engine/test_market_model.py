@@ -84,8 +84,8 @@ class MarketModel(DoorRules, SeriesRules):
         # Rules on standing that apply early, and a short pay period.
         for rule_ in chosen.standing.rules:
             rule_.min_count = 1
-        if chosen.floor.HasField("engaged"):
-            chosen.floor.engaged.period.seconds = 3600
+        if chosen.HasField("pay_period"):
+            chosen.pay_period.length.seconds = 3600
         self.bench = Bench(chosen, collection(WEST), Roads(RiverCity() if on_roads else None))
         return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
 

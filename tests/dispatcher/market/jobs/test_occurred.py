@@ -103,7 +103,7 @@ def outcome(bench: Bench) -> Outcome:
     return Outcome(
         jobs,
         bench.market.courier_view("bo").shift.SerializeToString(deterministic=True),
-        (clock.engaged_until(queries.courier(bench.market, "bo").state, bench.now), clock.engaged_metres, clock.earned),
+        (clock.period_work(queries.courier(bench.market, "bo").state, bench.now), clock.engaged_metres, clock.earned),
         courier.time.phases_us,
         measures.records.work.by_hour_us,
         (courier.time.unpaid_waiting_us, courier.time.unpaid_driving_us),

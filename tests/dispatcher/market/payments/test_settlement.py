@@ -16,6 +16,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import Market
 from dispatcher.market.state.changes import ASKED
+from dispatcher.money.floors import PAY_PERIOD
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1.courier_service_pb2 import AnswerChangeRequest, ChangeAnswer, GoOfflineRequest
@@ -334,6 +335,19 @@ def test_the_hourly_floor_outside_the_service_area_is_held(zones: str, away: Lat
     bench.stay(3600)
     bench.do(Command(GoOfflineRequest(courier_id="bo")))
     assert (bench.balances()[0], bench.held()) == (pytest.approx((1 + hours) * 1650 - held, abs=1), held)
+
+
+def test_a_monthly_floor_for_the_time_away_in_an_earlier_shift_is_held() -> None:
+    chosen = policy.load("city")
+    chosen.floors[0].settled = PAY_PERIOD
+    bench = PhoneBench(chosen, ZONES)
+    for place in FAR, HERE:
+        bench.online(at=place)
+        bench.stay(3600)
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
+        bench.restart()
+    bench.wait(31 * 86_400)
+    assert (bench.balances()[0], bench.held()) == (1650, 1650)
 
 
 def test_the_hourly_floor_of_a_vehicle_without_capacity_is_held() -> None:

@@ -14,6 +14,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from matching.solve.round import solve
+from tests.support.floors import shift_floor
 from tests.support.kit import START, Bench, north
 from tests.support.market.offers import why
 
@@ -138,7 +139,7 @@ def test_a_ride_goes_to_a_courier_further_away_once_the_near_one_is_overdue(is_p
 def test_driving_to_a_pickup_costs_more_unless_a_floor_pays_for_the_time() -> None:
     def deadhead(floor_per_hour: int) -> float:
         chosen = policy.load("delivery")
-        chosen.floor.per_online_hour = floor_per_hour
+        chosen.floors.append(shift_floor(floor_per_hour))
         chosen.matching.weights.deadhead, chosen.matching.weights.unpaid_driving = 0.25, 0.5
         bench = Bench(chosen)
         bench.online()

@@ -14,6 +14,7 @@ from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from load_tests.research.simulation.busy_market import START_US, BusyMarket
 from tests.sizes import Size
+from tests.support.floors import add_floors
 from tests.support.kit import HERE, THERE, Bench, intervention, stop
 from tests.support.logs import log_of
 
@@ -40,10 +41,11 @@ def drive(bench: Bench, job_id: str, trip_s: float, **more: object) -> None:
         bench.progress(step, job_id)
 
 
-def plain_shifts(floors: policy_pb.PayFloor) -> Bench:
+def plain_shifts(rules: policy_pb.Policy) -> Bench:
     """Return a market in which one courier has worked two shifts, and the pay period has ended."""
     chosen = policy.load("plain")
-    chosen.floor.CopyFrom(floors)
+    chosen.ClearField("floors")
+    chosen.MergeFrom(policy_pb.Policy(floors=rules.floors, pay_period=rules.pay_period))
     bench = Bench(chosen)
     for day, trips_s in enumerate(((2400.5, 310), (3000,))):
         bench.online()
@@ -60,9 +62,9 @@ def plain_shifts(floors: policy_pb.PayFloor) -> Bench:
 def varied_weeks() -> list[events_pb.Event]:
     """Return three shifts of one courier in two weeks. The last one still runs, with a job and across a weekend."""
     chosen = policy.load("fairwork")
-    chosen.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
-    chosen.floor.engaged.period.FromSeconds(DAY_S)
-    chosen.floor.engaged.per_hour = 9000
+    add_floors(chosen, "prop22")
+    chosen.pay_period.length.FromSeconds(DAY_S)
+    chosen.floors[-1].rates[0].per_hour = 9000
     chosen.matching.CopyFrom(policy.load("shared").matching)
     bench = Bench(chosen)
     _unfinished_jobs(bench)

@@ -47,8 +47,14 @@ def test_the_json_has_the_totals_of_the_archive(tmp_path: Path) -> None:
     assert all(
         one.keys() >= {"slug", "value", "unit", "n", "coverage", "status", "low", "high"} for one in found["measures"]
     )
-    assert [check["preset"] for check in found["pay_check"]] == ["nyc-tlc", "prop22", "colorado", "fairwork"]
-    check = found["pay_check"][0]
+    assert [check["preset"] for check in found["pay_check"]] == [
+        "france-rides",
+        "nyc-tlc",
+        "prop22",
+        "colorado",
+        "fairwork",
+    ]
+    check = found["pay_check"][1]
     assert Decimal(check["due"]) - Decimal(found["money"]["earnings"]) == Decimal(check["difference"])
 
 

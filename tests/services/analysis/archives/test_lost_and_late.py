@@ -19,6 +19,7 @@ from services.documents.markup import html_of
 from services.documents.parts import Alert
 from tests.sizes import costly
 from tests.support.archives import PAYMENTS, read, reported
+from tests.support.floors import with_fixed_rates
 
 TRIPS = (
     "Status,Local Request Timestamp,Local Dropoff Timestamp,Trip Distance (miles),Duration (Seconds),"
@@ -28,7 +29,7 @@ TRIPS = (
 MONDAY, DUE = datetime(2025, 3, 3), 1756.8
 FARE = "transport.fare.base,driver_payment_fares"
 # A policy file keeps its rates on every day.
-NYC = policy.parse('extends = "nyc-tlc"\nname = "mine"', "mine.toml")
+NYC = with_fixed_rates("nyc-tlc")
 
 
 def ride(hour: int, status: str = "completed", miles: str = "20", ahead: int = 5) -> str:

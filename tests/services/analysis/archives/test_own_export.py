@@ -43,6 +43,7 @@ from services.worker.privacy.work_log import BODY_FIELDS
 from tests.services.analysis.archives import histories
 from tests.sizes import Size
 from tests.support.broken import HandClock
+from tests.support.floors import shift_floor
 from tests.support.hosting import market_host
 from tests.support.kit import Bench, intervention, place_at
 from tests.support.market.operations import AGREED, BY, restrict, to
@@ -167,7 +168,7 @@ def test_days_online_without_pay_count_for_gross_earnings_an_hour(varied: Answer
 
 
 async def test_the_take_rate_and_the_lockouts_are_those_of_a_market_with_one_courier(pool: asyncpg.Pool) -> None:
-    bench = histories.plain_shifts(policy.load("nyc-tlc").floor)
+    bench = histories.plain_shifts(policy.load("nyc-tlc"))
     restrict(bench, notice_s=600)
     bench.wait(7200)
     bench.online("other")
@@ -236,11 +237,14 @@ def paid_top_ups(log: list[events_pb.Event]) -> int:
 
 
 async def test_the_pay_check_finds_the_top_ups_that_a_market_pays_for_the_same_work(pool: asyncpg.Pool) -> None:
-    (unprotected,) = await answers_of(pool, histories.plain_shifts(policy_pb.PayFloor()).log)
+    (unprotected,) = await answers_of(pool, histories.plain_shifts(policy_pb.Policy()).log)
     (records,) = read_archive(unprotected.archive, ReadOptions())
     policies = [policy.preset(name) for name in ("nyc-tlc", "prop22", "fairwork", "fairwork")]
-    policies[-1].floor.MergeFrom(policies[0].floor)
-    policies[-1].floor.per_online_hour = 4000
+    policies[-1].floors.extend(policies[0].floors)
+    policies[-1].floors.append(shift_floor(4000))
+    for counts, settled in ("ENGAGED", "JOB"), ("ONLINE", "PAY_PERIOD"), ("TRIP", "PAY_PERIOD"):
+        rate = {"per_hour": 9000, "per_km_thousandths": 0 if counts == "ONLINE" else 100_000}
+        floor = {"counts": f"COUNTED_WORK_{counts}", "settled": f"SETTLED_BY_{settled}", "rates": [rate]}
+        policies.append(policy.changed(policies[1], {"floors": [floor], "pay_period": {"first_day": "2023-11-02"}}))
     for chosen in policies:
-        chosen.name = "market"  # a market keeps its rates on every day, unlike a law
-        assert check_pay(records, chosen).top_up == paid_top_ups(histories.plain_shifts(chosen.floor).log) > 0
+        assert check_pay(records, chosen).top_up == paid_top_ups(histories.plain_shifts(chosen).log) > 0

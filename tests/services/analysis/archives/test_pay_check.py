@@ -13,16 +13,18 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND
+from dispatcher.money.floors import TRIP, Terms
 from services.analysis.archives.figures.figure import Status
 from services.analysis.archives.pay_check.check import check_pay
-from services.analysis.archives.pay_check.result import Floor, Note, TripTerms
+from services.analysis.archives.pay_check.result import Floor, Note
 from services.analysis.archives.records import Category, Outcome, Payment, Period, State, Trip, WorkRecords
+from tests.support.floors import shift_floor, with_fixed_rates
 
 MINUTE = 60 * SECOND
 TUESDAY = int(datetime(2024, 3, 5, 10, tzinfo=UTC).timestamp()) * SECOND
 NYC, COLORADO, FAIRWORK = map(policy.preset, ("nyc-tlc", "colorado", "fairwork"))
-# A policy file keeps its rates on every day: $16.50 an hour and $0.36 a mile.
-PROP22 = policy.parse('extends = "prop22"\nname = "mine"', "mine.toml")
+# $16.50 an hour and $0.36 a mile.
+PROP22 = with_fixed_rates("prop22")
 
 
 def two_hours(start: int = TUESDAY, currency: str = "USD") -> WorkRecords:
@@ -52,7 +54,11 @@ def test_a_good_trip_does_not_make_up_for_a_trip_below_its_floor() -> None:
     assert [(line.due, line.paid, line.top_up) for line in check.lines] == [(1846, 1000, 846), (1846, 3000, 0)]
     assert (check.due, check.paid, check.difference, check.top_up) == (3692, 4000, -308, 846)
     line = check.lines[0]
-    assert (line.terms, line.seconds, line.metres) == (TripTerms(136_000, 58_300, 10_000, 0), 1200, 8047)
+    assert (line.terms, line.seconds, line.metres) == (
+        Terms(TRIP, per_mile_thousandths=136_000, per_minute_thousandths=58_300),
+        1200,
+        8047,
+    )
     assert (check.status, check.notes) == (Status.EXACT, {Note.PAY_MATCHED_BY_TIME: 2})
 
 
@@ -155,7 +161,7 @@ def test_work_in_months_without_payments_is_left_out() -> None:
 
 def test_the_top_up_of_a_trip_counts_as_pay_of_its_shift() -> None:
     both = policy.preset("nyc-tlc")
-    both.floor.per_online_hour = 2500
+    both.floors.append(shift_floor(2500))
     check = check_pay(two_hours(), both)
     assert (check.lines[-1].other_top_ups, check.lines[-1].top_up) == (846, 154)
     assert (check.due, check.top_up) == (5000, 1000)

@@ -18,14 +18,17 @@ from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from dispatcher.core.times import SECOND
+from dispatcher.money.floors import AMOUNTS
 from dispatcher.policy import preset
+from dispatcher.policy.statutes import statutes
 from services.analysis.archives.pages.content import pay_document
 from services.analysis.archives.pay_check.check import PRESETS, check_pay
 from services.analysis.archives.pay_check.result import MissingRate, Note, Role
-from services.analysis.archives.pay_check.statutes import statutes
+from services.analysis.archives.pay_check.statutes import rule
 from services.analysis.archives.pool import pool_of
 from services.analysis.archives.records import Category, Outcome, Payment, Period, State, Trip, WorkRecords
 from services.analysis.archives.report import ReportOptions, report_of
+from services.analysis.archives.report_json import report_json
 from services.cli.data.worker_data import worker_data
 from services.documents.markup import html_of
 from services.documents.parts import TableBlock, Tiles
@@ -35,7 +38,8 @@ from tests.support.generated_archives import generated_archive
 BACK_TO_BACK = Path(__file__).parents[5] / "shared/cases/worker_data/back-to-back"
 PACIFIC = "America/Los_Angeles"
 POLICIES = tuple(map(preset, PRESETS))
-# The presets hold the rates of this day.
+LAWS = tuple(rule(name) for name in statutes() if name not in PRESETS)
+# All presets have rates for this day.
 PRESETS_DAY = date(2025, 1, 1)
 
 
@@ -52,11 +56,57 @@ def rides(*days_and_cities: tuple[date, str], zone: str = PACIFIC, currency: str
 
 
 def test_no_day_has_two_rates_and_each_verified_rate_has_a_source() -> None:
-    for statute in statutes().values():
-        assert all(rate.first_day <= rate.last_day and (rate.source or not rate.verified) for rate in statute.rates)
-        for one, other in combinations(statute.rates, 2):
-            if one.place == other.place and one.amounts.keys() & other.amounts.keys():
-                assert one.last_day < other.first_day or other.last_day < one.first_day
+    for rates in (floor["rates"] for statute in statutes().values() for floor in statute.floors):
+        assert all(
+            one["first_day"] <= one.get("last_day", "9999") and ("source" in one or "verified" not in one)
+            for one in rates
+        )
+        for one, later in combinations(rates, 2):
+            if one.get("place") == later.get("place") and one.keys() & later.keys() & {*AMOUNTS}:
+                assert one["last_day"] < later["first_day"]
+
+
+@pytest.mark.parametrize(
+    ("city", "currency", "law", "due"),
+    [
+        ("Paris", "EUR", "france-rides", 20_117),
+        ("London", "GBP", "united-kingdom", 2 * 1221),
+        ("Berlin", "EUR", "germany", 2 * 1282),
+        ("Toronto", "CAD", "ontario", 1720),
+        ("Minneapolis", "USD", "minnesota", 125 * 128 + 60 * 31),
+        ("Oakland", "USD", "prop22", 6480),
+    ],
+)
+def test_a_driver_gets_the_law_of_their_place_and_no_other_besides_the_presets(city, currency, law, due) -> None:
+    records = rides((date(2025, 8, 5), city), currency=currency)
+    at_us, hour = records.payments[0].time_us, 3600 * SECOND
+    for start_us, state in (at_us - hour, State.WAITING), (at_us, State.ON_JOB):
+        records.periods.append(Period(start_us=start_us, end_us=start_us + hour, state=state))
+    report = report_of(records, ReportOptions(policies=POLICIES, laws=LAWS))
+    own, *others = report.pay_check
+    assert (own.preset, own.role, own.due, own.top_up) == (law, Role.OWN, due, due - 1000)
+    assert {check.preset for check in others} == {*PRESETS} - {law}
+    assert ("only to employees" in html_of(pay_document(report, "en"))) == (law == "germany")
+
+
+def test_a_short_ride_in_paris_pays_nine_euros() -> None:
+    records = rides((date(2025, 3, 3), "Paris"), currency="EUR")
+    at_us = records.payments[0].time_us
+    records.trips[0] = replace(records.trips[0], metres=1600, dropoff_us=at_us + 600 * SECOND)
+    records.payments[0] = Payment(at_us, Category.FARES, 700, city="Paris")
+    assert check_pay(records, rule("france-rides")).top_up == 200
+
+
+def test_without_the_first_day_of_a_pay_period_the_check_gives_the_range() -> None:
+    records = rides((date(2025, 3, 4), "Fresno"), (date(2025, 3, 11), "Fresno"))
+    records.payments[1] = Payment(records.payments[1].time_us, Category.FARES, 20_000)
+    unknown, *stated = (
+        report_of(records, ReportOptions(policies=POLICIES, period_start=day))
+        for day in (None, date(2025, 3, 3), date(2025, 3, 10))
+    )
+    assert [(one.pay_check[0].top_up, one.pay_check[0].top_up_range) for one in stated] == [(0, None), (5480, None)]
+    assert report_json(unknown)["pay_check"][0]["top_up_range"] == ["0.00", "54.80"]
+    assert "between $0.00 and $54.80" in html_of(pay_document(unknown, "en"))
 
 
 def cents_due(day: date, city: str) -> float:

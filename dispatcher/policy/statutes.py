@@ -1,0 +1,57 @@
+"""The laws on minimum pay, with their rates by date and place. Markets and the pay check read the same table."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+
+@dataclass(frozen=True, slots=True)
+class Statute:
+    """A table of ``statutes.toml``, which describes the fields."""
+
+    citation: str
+    place: str
+    time_zone: str
+    currency_code: str
+    cities: Sequence[str]
+    floors: Sequence[dict[str, Any]] = ()
+    pay_period: dict[str, str] | None = None
+
+    def cities_with_rates(self) -> list[str]:
+        """Return the cities that have rates of their own."""
+        return sorted({rate["place"] for floor in self.floors for rate in floor["rates"] if "place" in rate})
+
+    def places(self) -> list[str]:
+        """Return the place of the law, the cities with rates of their own, and the other cities."""
+        return [self.place, *self.cities_with_rates(), *self.cities]
+
+    def place_named(self, name: str) -> str | None:
+        """Return the place with this name in any case, or None if the law is not known to apply there."""
+        return next((place for place in self.places() if place.casefold() == name.casefold()), None)
+
+    def tables(self, city: str = "") -> dict[str, Any]:
+        """Return the parameters that the law gives a policy, with the rates of a city."""
+        floors = [floor | {"rates": _rates_in(city, floor["rates"])} for floor in self.floors]
+        return {"currency_code": self.currency_code, "floors": floors, "pay_period": self.pay_period}
+
+
+def _rates_in(city: str, rates: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the rows of a city. From the first day of its own wage, it never gets that of the state."""
+    own = [rate for rate in rates if rate.get("place") == city]
+    return own + [
+        rate
+        for rate in rates
+        if "place" not in rate and not (own and "per_hour" in rate and rate["first_day"] >= own[0]["first_day"])
+    ]
+
+
+@cache
+def statutes() -> dict[str, Statute]:
+    """Return the laws by name."""
+    tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8-sig"))
+    return {name: Statute(**table) for name, table in tables.items()}

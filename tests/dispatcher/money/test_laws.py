@@ -1,0 +1,112 @@
+"""A market pays the dated rates of a law, and the floors of earlier policies as before."""
+
+from __future__ import annotations
+
+from datetime import UTC, date
+from typing import Any
+
+import pytest
+from google.protobuf.json_format import ParseDict
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import PolicyError
+from dispatcher.core.time_zones import day_start_us
+from dispatcher.core.times import HOUR_US, SECOND
+from dispatcher.explain.guarantees import guarantees
+from dispatcher.log.conversion import convert
+from dispatcher.market import Market
+from dispatcher.money import floors
+from dispatcher.policy.statutes import statutes
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from tests.support.floors import with_fixed_rates
+from tests.support.kit import Bench
+
+MONTHLY = {"counts": "COUNTED_WORK_ONLINE", "settled": "SETTLED_BY_PAY_PERIOD", "rates": [{"per_hour": 1000}]}
+
+
+def top_ups(bench: Bench) -> list[int]:
+    return [event.period_settled.top_up.minor_units for event in bench.log if event.HasField("period_settled")]
+
+
+@pytest.mark.parametrize(
+    ("text", "day", "due"),
+    [
+        ('extends = "nyc-tlc"', "2026-12-01", 1747),
+        ('extends = "nyc-tlc"', "2025-05-01", 1574),
+        ('extends = "nyc-tlc"', "2030-01-01", 1747),
+        ('extends = "prop22"', "2026-12-01", 676 + 111),
+        ('extends = "city"\nstatute = "prop22/San Jose"', "2026-12-01", 738 + 111),
+        ('extends = "prop22"\nfloor.engaged.per_hour = 2000', "2026-12-01", 800 + 108),
+    ],
+)
+def test_three_miles_in_twenty_minutes_have_the_latest_rates_of_their_day(text: str, day: str, due: int) -> None:
+    (floor,) = policy.parse(text, "mine.toml").floors
+    assert floors.terms_on(floor, day).due(1200 * SECOND, 4828) == due
+
+
+@pytest.mark.parametrize("name", statutes())
+def test_a_market_can_adopt_each_law_and_has_its_rates_on_the_log(name: str) -> None:
+    law, chosen = statutes()[name], policy.load("plain")
+    chosen.currency_code = law.currency_code
+    tariffs = [{"kind": next((one["kind"] for one in law.floors if "kind" in one), "JOB_KIND_RIDE"), "base": 100}]
+    bench = Bench(policy.changed(chosen, {"statute": name, "fares": tariffs, "pays": tariffs}))
+    (logged,) = (event.policy_set.policy for event in bench.log if event.HasField("policy_set"))
+    assert len(list(guarantees(logged, today="2030-01-01"))) == len(law.floors)
+
+
+def test_each_calendar_month_pays_its_time_online_at_its_own_rate_also_after_a_restart() -> None:
+    rates = [{"per_hour": 1000}, {"first_day": "2023-12-01", "per_hour": 1200}]
+    bench = Bench(policy.changed(policy.load("plain"), {"floors": [MONTHLY | {"rates": rates}]}))
+    bench.now = day_start_us(date(2023, 12, 1), UTC) - 3 * HOUR_US
+    for hours in 1, 3:
+        bench.online()
+        for _ in range(hours):
+            bench.wait(3600)
+            bench.market = Market.restore(bench.market.snapshot())
+        bench.do(Command(GoOfflineRequest(courier_id="bo")))
+        bench.wait(3600)
+    bench.wait(70 * 86_400)
+    assert top_ups(bench) == [2000, 2400]
+
+
+def test_an_earlier_log_pays_the_same_after_an_upgrade_within_a_pay_period() -> None:
+    benches = [Bench(with_fixed_rates("prop22")) for _ in range(2)]
+    for bench in benches:
+        bench.online()
+        bench.serve(trip_s=7200.0)
+    (logged,) = (event.policy_set.policy for event in bench.log if event.HasField("policy_set"))
+    engaged = {"per_hour": 1650, "share_basis_points": 12_000, "per_mile_thousandths": 36_000, "period": "1209600s"}
+    ParseDict({"floors": None, "pay_period": None, "floor": {"engaged": engaged}}, logged)
+    bench.market = Market.replay([convert(convert(event)) for event in bench.log])
+    for bench in benches:
+        bench.wait(15 * 86_400)
+    assert benches[0].log == benches[1].log
+    assert top_ups(bench)[0] > 0
+
+
+@pytest.mark.parametrize("base", ["", 'extends = "fairwork"\n'])
+@pytest.mark.parametrize(
+    ("text", "wages"),
+    [("floor.per_online_hour = 900", [900]), ("floor.per_online_hour = 0", []), ('remove = ["floor"]', [])],
+)
+def test_a_file_in_the_earlier_form_replaces_the_floor_that_it_names(base: str, text: str, wages: list[int]) -> None:
+    chosen = policy.changed(policy.load("fairwork"), base + text)
+    assert ([floor.rates[0].per_hour for floor in chosen.floors], chosen.HasField("floor")) == (wages, False)
+
+
+@pytest.mark.parametrize(
+    ("changes", "field"),
+    [
+        ({"statute": "germany"}, "statute"),
+        ({"pay_period": {"first_day": "2026-01-05"}}, "pay_period.length"),
+        ({"floors": [MONTHLY | {"settled": "SETTLED_BY_JOB"}]}, "floors[0].counts"),
+        ({"floors": [MONTHLY | {"kind": "JOB_KIND_RIDE"}]}, "floors[0].kind"),
+        ({"floors": [MONTHLY | {"rates": [{"minimum": 1}]}]}, "floors[0].rates[0]"),
+        ({"floors": [MONTHLY | {"rates": [{"first_day": "2026-02-30"}]}]}, "floors[0].rates[0].first_day"),
+    ],
+)
+def test_a_floor_that_a_market_cannot_settle_is_refused(changes: dict[str, Any], field: str) -> None:
+    with pytest.raises(PolicyError) as refused:
+        policy.changed(policy.load("plain"), changes)
+    assert [name for name, _ in refused.value.violations] == [field]

@@ -1,0 +1,29 @@
+"""Pay floors for tests."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.money import floors
+from gig.v1 import policy_pb2 as policy_pb
+
+
+def with_fixed_rates(preset: str) -> policy_pb.Policy:
+    """Return a preset with its rates of January 2025 on every day, in one row."""
+    chosen = policy.load(preset)
+    for floor in chosen.floors:
+        amounts = {name: getattr(rate, name) for name, rate in floors.rates_on(floor, "2025-01-01").items()}
+        del floor.rates[:]
+        floor.rates.add(**amounts)
+    return chosen
+
+
+def shift_floor(per_hour: int) -> policy_pb.PayFloor:
+    """Return a floor for the time online of each shift."""
+    return policy_pb.PayFloor(counts=floors.ONLINE, settled=floors.SHIFT, rates=[{"per_hour": per_hour}])
+
+
+def add_floors(chosen: policy_pb.Policy, preset: str) -> None:
+    """Add the floors and the pay period of a preset to a policy, with fixed rates."""
+    other = with_fixed_rates(preset)
+    chosen.floors.extend(other.floors)
+    chosen.pay_period.MergeFrom(other.pay_period)
