@@ -101,6 +101,7 @@ async def test_an_operator_opens_a_decision_to_its_reason_by_keyboard(demo: Demo
     await expect(dialog).to_contain_text("from the pickup")
     await expect(dialog).to_contain_text("least total cost of the round")
     await expect(dialog).to_contain_text("Cost of this pair")
+    await expect(dialog).to_contain_text("time to the pickup")
     await seen.page.keyboard.press("Escape")
     await expect(dialog).to_be_hidden()
 
