@@ -1,6 +1,6 @@
 """Declare the terms of a candidate's cost, for the solver, the explanations and the notice to couriers.
 
-``matching.edges.costs`` computes them. This module imports no arrays, so that commands can describe a policy quickly.
+``matching.edges.costs`` computes them.
 """
 
 from __future__ import annotations
