@@ -29,6 +29,8 @@ LABELS = ("name", "market_name", "description", "sources")
 PATHS = [path for path in paths_of(policy_pb.Policy.DESCRIPTOR) if path.fields[0].name not in LABELS]
 # The table of all parameters is not enough for these: they need sentences in the courier's language.
 IN_SENTENCES = ("matching.weights.", "pays.", "expenses.", "employment.hourly_wage", "surge.pass_through", "notice")
+# Days are also valid as names and as other texts.
+DAYS = ["2023-01-02", "2023-02-07"]
 TEXTS = {"currency_code": ["EUR", "USD"], "time_zone": ["UTC", "Europe/Paris"]}
 
 
@@ -56,7 +58,7 @@ def two_values(path: FieldPath) -> list[Any]:
         return choices_of(field)[-2:]
     if ends := range_of(field):
         return [ends[0] + (SECOND_NS if field.message_type else 0), ends[1]]
-    return [False, True] if field.type == field.TYPE_BOOL else TEXTS.get(path.name, ["one", "other"])
+    return [False, True] if field.type == field.TYPE_BOOL else TEXTS.get(path.name, DAYS)
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.name)
