@@ -43,7 +43,7 @@ def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, today: st
                 text = _floor_sentence(floor, rates, policy.pay_period, language)
                 since = day != today and language.date(date.fromisoformat(day), "long")
                 yield language.gettext("From {day}: {rule}", day=since, rule=text) if since else text
-    if policy.pay_period.first_day:
+    if policy.pay_period.first_day and floors.settled_by(floors.PAY_PERIOD, policy):
         first = language.date(date.fromisoformat(policy.pay_period.first_day), "long")
         yield language.gettext("Pay periods are counted from {day}.", day=first)
 

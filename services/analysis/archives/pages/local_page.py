@@ -120,7 +120,7 @@ _WORDS = {
     "cost": N_("Optional: what one kilometre costs you, such as 0.30"),
     "rate": N_("Optional: the exchange rate for the pay check. What is 1 {currency} worth in your currency?"),
     "place": N_("Optional: where you worked, or the rule that applies there"),
-    "period": N_("First day of one of your pay periods (optional)"),
+    "period": N_("Optional: the first day of one of your pay periods"),
     "submit": N_("Show my report"),
     "details": N_("Technical details"),
     "pdf": N_("Download the pay check (PDF)"),
