@@ -17,6 +17,7 @@ from dispatcher.log.upgrading import in_present_form
 from dispatcher.log.verification import LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb
+from services.cli.failures import warn
 from services.cli.output import progress
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
 from services.runtime.settings import Settings
@@ -112,6 +113,8 @@ async def events_of(
     if source is not None:
         with progress(text) as report:
             for count, event in enumerate(read_log(source), 1):
+                if count == 1 and event.market_opened.simulated:
+                    warn(f"{source} is simulated: it comes from a replay, not from real work")
                 yield event
                 report(count)
         return

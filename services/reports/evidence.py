@@ -18,6 +18,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.time_zones import day_start_us
 from dispatcher.core.times import HOUR_US, SECOND, event_micros, micros
+from dispatcher.log.tree.leaves import LogTree
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.automation.contests import CONTEST, Contests
 from dispatcher.measures.catalogue.automation.decisions import Decisions
@@ -95,6 +96,7 @@ class Evidence:
     people whose pay was held, who got replies to contests, and who gave opinions in reviews, by the family of these
     sums. ``names``: the operator and the contact person in the last policy on the log. They are not part of the hash.
     ``is_mixed``: whether some couriers are paid by the hour and others by the job, at the end of the period.
+    ``is_simulated``: whether a replay wrote the log.
     """
 
     market_id: str
@@ -109,6 +111,7 @@ class Evidence:
     people_behind: dict[str, int]
     names: policy_pb.NoticePolicy
     is_mixed: bool = False
+    is_simulated: bool = False
 
     @property
     def policy(self) -> policy_pb.Policy:
@@ -185,11 +188,13 @@ class Collector:
         self._by_hour: dict[str, bool | None] = {}
         self._stretches: list[Stretch] = []
         self._announced: events_pb.PolicyAnnounced | None = None
-        self._market_id, self._names = "", policy_pb.NoticePolicy()
+        self._opened, self._names = events_pb.MarketOpened(), policy_pb.NoticePolicy()
         self._day, self._day_end_us = date.min, 0
         self._log_start_us = self._log_end_us = self._cut_us = 0
         self._events: tuple[int, int] | None = None
         self.last_event = 0
+        # A reader that skips events replaces it by the tree of the whole log.
+        self.tree = LogTree()
 
     def resume(self, measures: Measures, milestones: Iterable[events_pb.Event]) -> None:
         """Begin with the measures of a day before the period and their milestones, in place of all earlier events."""
@@ -215,6 +220,8 @@ class Collector:
         """Apply the next event. Events after the request's last one have no effect."""
         if self.request.last_event is not None and event.sequence > self.request.last_event:
             return
+        if event.sequence > self.tree.size:
+            self.tree.add(event)
         self.last_event, self._log_end_us = event.sequence, event_micros(event.time)
         if not self._log_start_us:
             self._log_start_us = self._log_end_us
@@ -259,7 +266,7 @@ class Collector:
         open_us = sum(end_us - max(began_us, start_us) for began_us in self._records.online.values())
         behind = {family: len(ids) for family, ids in self._behind.items()}
         return Evidence(
-            self._market_id,
+            self._opened.market_id,
             zone,
             start_us,
             end_us,
@@ -271,6 +278,7 @@ class Collector:
             behind,
             self._names,
             is_mixed=(not self._stretches[-1].policy.employment.hourly_wage) in self._by_hour.values(),
+            is_simulated=self._opened.simulated,
         )
 
     # --- Days
@@ -342,7 +350,7 @@ class Collector:
         tallies, couriers = self._tallies, self._followed
         match event.WhichOneof("body"):
             case "market_opened":
-                self._market_id = event.market_opened.market_id
+                self._opened = copied(event.market_opened)
             case "policy_set":
                 self._begin_stretch(event.policy_set.policy)
             case "policy_announced":

@@ -55,6 +55,7 @@ def _data(report: Report, document: Document) -> Any:
     data = {
         "document": report.request.kind,
         "draft": True,
+        "simulated": evidence.is_simulated,
         "stamp": document.keywords,
         "program_version": report.version,
         "market_id": evidence.market_id,
@@ -62,6 +63,7 @@ def _data(report: Report, document: Document) -> Any:
         "end_time": moment(evidence, evidence.end_us),
         "events": evidence.events,
         "inputs_sha256": evidence.digest(),
+        "checkpoint": {"size": report.request.last_event, "root": report.checkpoint},
         "policy_versions": [stretch.policy.version for stretch in evidence.stretches],
         "currency_code": currency,
         "currency_digits": digits_of(currency),
@@ -108,7 +110,7 @@ def stamped(content: bytes) -> Stamped:
 def differences(file: Stamped, report: Report, figures_only: bool = False) -> list[str]:
     """Return a sentence for each difference between a file and the report of its request.
 
-    HTML and PDF must be equal byte for byte. JSON is compared value by value, and without its text if
+    HTML and PDF must be equal byte for byte. JSON is compared value by value, and without its text and checkpoint if
     ``figures_only``.
     """
     if report.request.last_event != file.request.last_event:
@@ -122,7 +124,8 @@ def differences(file: Stamped, report: Report, figures_only: bool = False) -> li
         return [f"the file is not valid JSON: {error}"]
     actual = json.loads(expected)
     if figures_only:
-        claimed["text"] = actual["text"]
+        # Earlier versions did not mark a simulation.
+        claimed = {"simulated": False} | claimed | {key: actual[key] for key in ("text", "checkpoint")}
     return list(_differences("", claimed, actual))
 
 

@@ -11,6 +11,7 @@ from dispatcher.core.time_zones import day_start_us
 from dispatcher.core.times import DAY_US, LATEST_US
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader
+from dispatcher.log.tree.stored import whole_tree
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.reports.evidence import Collector
@@ -21,6 +22,7 @@ async def events_for(collector: Collector, log: LogReader) -> AsyncIterator[even
 
     The evidence is the same as from the whole log. The collector's request must have no last event.
     """
+    collector.tree = await whole_tree(log)
     if since := collector.request.since:
         # A day earlier, the period has not begun in any time zone.
         earlier = await _measures_before(log, day_start_us(since, UTC) - DAY_US)

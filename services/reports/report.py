@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
 from dataclasses import dataclass, replace
 from importlib.metadata import version
 
@@ -16,19 +17,21 @@ class Report:
     """Everything that a document shows.
 
     ``request``: with the last event that was read. ``figures``: None if the document is public and they would describe
-    fewer than ten people. ``version``: of the program.
+    fewer than ten people. ``version``: of the program. ``checkpoint``: the root hash of the log up to the last event,
+    in base64.
     """
 
     request: Request
     evidence: Evidence
     figures: Notice | Evaluation | Authority | None
     version: str
+    checkpoint: str
 
 
 def report_of(collector: Collector) -> Report:
     """Return the report, after the collector has applied the log. Raises WrongState if it lacks the period."""
     request, evidence = replace(collector.request, last_event=collector.last_event), collector.finish()
-    report = Report(request, evidence, None, version("gig-dispatch"))
+    report = Report(request, evidence, None, version("gig-dispatch"), b64encode(collector.tree.root).decode())
     if request.kind is Kind.NOTICE:
         return replace(report, figures=figures.notice(evidence))
     if request.public and figures.is_small(evidence):

@@ -80,6 +80,14 @@ async def _load(log: LogReader, size: int, chain: bytes) -> LogTree:
     return tree
 
 
+async def whole_tree(log: LogReader) -> LogTree:
+    """Return the tree of all events, and store nothing. ``log`` must read one snapshot of the database."""
+    tree = await _load(log, *await last_sealed(log))
+    async for event in log.read(tree.size):
+        tree.add(event)
+    return tree
+
+
 async def matches_log(log: LogReader) -> bool:
     """Return whether the sealed events still give the stored tree. Reads all of them."""
     (size, chain), tree = await last_sealed(log), LogTree()

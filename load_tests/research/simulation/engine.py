@@ -100,9 +100,9 @@ class Simulation:
 
     def open(self, market_id: str, at_us: int, zones_geojson: str = "") -> None:
         """Open the market. It has no limits for clients, because all recorded demand is real."""
-        self.apply(
-            self.market.opening(market_id, without_client_limits(self.policy), at_us, zones_geojson, secret=SECRET)
-        )
+        events = self.market.opening(market_id, without_client_limits(self.policy), at_us, zones_geojson, secret=SECRET)
+        events[0].market_opened.simulated = True
+        self.apply(events)
 
     def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
         """Call the action at this market time."""

@@ -22,11 +22,12 @@ from dispatcher.log.event_texts import as_data, line_of
 from dispatcher.log.files import open_log, read_log, write_event
 from dispatcher.log.privacy import retention
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
-from dispatcher.log.verification import verify_log
+from dispatcher.log.verification import MAX_LISTED, verify_log
 from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
+from services.cli.data.proofs import ProofCheck, ProofFiles, receipt, witness
 from services.cli.failures import USAGE, fail, report_violations
 from services.cli.output import print_table, progress
 from services.cli.stored_log import events_of, length_of, log_as_of_now, name_of, stored_log
@@ -110,31 +111,42 @@ async def _show_stored(
 @log_app.command()
 @options.with_stored_log()
 async def check(
-    settings: Settings, source: options.LogFile = None, ack_logs: AckLogs = None, as_json: options.Json = False
+    settings: Settings,
+    source: options.LogFile = None,
+    ack_logs: AckLogs = None,
+    proof_files: ProofFiles = None,
+    as_json: options.Json = False,
 ) -> None:
     """Check that a log is complete and consistent.
 
     No event is missing, each job goes through its states in order, no courier is in two places at a time, each offer
     has one answer, and every amount balances. With --journal, the log must also contain each acknowledged change
-    exactly once. Exit code 1 means that something is wrong.
+    exactly once. Only --proof shows that nobody has rewritten the log. Exit code 1 means that something is wrong.
     """
     try:
         acknowledged = [line for path in ack_logs or () for line in read_ack_log(path)]
     except (AckLogError, OSError) as error:
         fail(str(error), USAGE)
-    verifier = await verify_log(events_of(source, settings, "checking"), acknowledged)
+    proofs = ProofCheck(proof_files)
+    verifier = await verify_log(
+        (proofs.add(one) async for one in events_of(source, settings, "checking")), acknowledged
+    )
+    faults = len(proofs.faults()) + verifier.violation_count
+    first = [*proofs.faults()[:MAX_LISTED], *verifier.first_violations]
     if as_json:
         counts = {"events": verifier.events, "jobs": verifier.jobs, "acknowledged": len(acknowledged)}
-        print(json.dumps(counts | {"faults": verifier.violation_count, "first_faults": verifier.first_violations}))
+        print(json.dumps(counts | {"proved_events": proofs.proved_events, "faults": faults, "first_faults": first}))
     else:
-        compared = (
-            f", all {len(acknowledged)} acknowledgements found" if acknowledged and not verifier.violation_count else ""
-        )
+        compared = f", all {len(acknowledged)} acknowledgements found" if acknowledged and not faults else ""
         events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
-        typer.echo(
-            f"{name_of(source, settings)}: {events}, {jobs}, {plural(verifier.violation_count, 'fault')}{compared}"
-        )
-    report_violations(verifier.first_violations, verifier.violation_count, "faults")
+        typer.echo(f"{name_of(source, settings)}: {events}, {jobs}, {plural(faults, 'fault')}{compared}")
+        if not faults:
+            typer.echo(proofs.summary(verifier.events))
+    report_violations(first, faults, "faults")
+
+
+log_app.command()(witness)
+log_app.command()(receipt)
 
 
 @log_app.command()

@@ -16,6 +16,7 @@ from dispatcher.log.store import LogReader
 from dispatcher.log.verification import MAX_LISTED
 from services.cli import options
 from services.cli.data.documents import Language, language_code, write_files
+from services.cli.data.proofs import ProofCheck, ProofFiles
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.stored_log import apply_log
 from services.documents.parts import Blank
@@ -52,7 +53,10 @@ Public = Annotated[
 ]
 Out = Annotated[Path | None, typer.Option(help="Folder for HTML, PDF and JSON.", show_default="reports")]
 FiguresOnly = Annotated[
-    bool, typer.Option("--figures-only", help="Do not compare the text of a JSON file that another version wrote.")
+    bool,
+    typer.Option(
+        "--figures-only", help="Skip a JSON file's text and checkpoint: after an upgrade, or with a pseudonymised log."
+    ),
 ]
 Document = Annotated[Path, typer.Argument(metavar="FILE", help="JSON, HTML or PDF file of a report.")]
 
@@ -80,7 +84,7 @@ def _add_command(kind: Kind) -> None:
         folder = out or (None if as_json else Path("reports"))
         if folder:
             write_files(folder, [])  # fail before the long work
-        report = asyncio.run(_report(request, source, settings))
+        report = asyncio.run(_report(request, source, settings, ProofCheck([])))
         if folder:
             _save(report, code, folder, quiet=as_json)
         if as_json:
@@ -98,20 +102,28 @@ def verify(
     file: Document,
     source: options.LogFile = None,
     figures_only: FiguresOnly = False,
+    proof_files: ProofFiles = None,
     as_json: options.Json = False,
 ) -> None:
     """Compute a report again from the log, and compare it with its file. Exit code 1 means that they differ."""
-    stamped = files.stamped(file.read_bytes())
-    report = asyncio.run(_report(stamped.request, source, settings))
+    stamped, proofs = files.stamped(file.read_bytes()), ProofCheck(proof_files)
+    report = asyncio.run(_report(stamped.request, source, settings, proofs))
     differences, digest = files.differences(stamped, report, figures_only), report.evidence.digest()
     if differences and stamped.version != report.version and not figures_only:
         warn(f"the file names version {stamped.version}, whose words may differ: verify its JSON with --figures-only")
+    differences = proofs.faults() + differences
     if as_json:
-        print(json.dumps({"ok": not differences, "inputs_sha256": digest, "differences": differences}))
+        basis = {"inputs_sha256": digest, "proved_events": proofs.proved_events}
+        print(json.dumps({"ok": not differences, **basis, "differences": differences}))
     elif not differences:
         print(f"{file} agrees with events 1 to {report.request.last_event} of the log. Hash of the inputs: {digest}")
+        print(proofs.summary(report.request.last_event or 0))
     noun = "difference" if len(differences) == 1 else "differences"
-    report_violations(differences[:MAX_LISTED], len(differences), f"{noun} between {file} and the log")
+    report_violations(
+        differences[:MAX_LISTED],
+        len(differences),
+        f"{noun} between {file}{', the proofs' if proof_files else ''} and the log",
+    )
 
 
 def _day(option: str, text: str | None) -> date | None:
@@ -121,11 +133,11 @@ def _day(option: str, text: str | None) -> date | None:
         fail(f"{option}: {text!r} is not a day such as 2027-01-31", USAGE)
 
 
-async def _report(request: Request, source: Path | None, settings: Settings) -> Report:
+async def _report(request: Request, source: Path | None, settings: Settings, proofs: ProofCheck) -> Report:
     collector = Collector(request)
     # Only a file's stamp names a last event. Its check rests on the events alone, and trusts no snapshot.
     read = LogReader.read if request.last_event else partial(events_for, collector)
-    await apply_log(collector.apply, source, settings, "reading the log", read)
+    await apply_log(lambda event: collector.apply(proofs.add(event)), source, settings, "reading the log", read)
     return report_of(collector)
 
 

@@ -37,6 +37,7 @@ _PURPOSES = {
     ),
 }
 _DRAFT = N_("Draft: it becomes the operator's statement when the operator completes the dashed boxes and signs it.")
+_SIMULATED = N_("Simulated: these figures come from a replay, not from real work.")
 _SMALL = N_("Fewer than ten people completed a job in this period. No distribution or comparison describes so few.")
 _SMALL_TOTALS = N_("Its totals may reveal the work and income of single people: treat it as confidential.")
 _SMALL_WITHHELD = N_("Totals would describe single people too. The operator can give them to an authority.")
@@ -50,6 +51,10 @@ _HOW_TO_VERIFY = N_(
     "The command “gig report verify FILE” computes this document again from the market's log, and compares the two. "
     "The hash covers the sums behind all figures, and the policies. Erasing a person or removing old positions does "
     "not change it. The check shows that document and log agree, not that the log is true."
+)
+_CHECKPOINT = N_(
+    "The checkpoint is a hash of all times, amounts and decisions in the log, so the check finds later changes. To "
+    "find changes from before this document, add “--proof” with a checkpoint or a receipt that somebody else has kept."
 )
 _SOURCES = N_(
     "The authors of the program compared articles 9(1)(b)(iii), 9(3), 10(2), 10(5), 11(2) and 11(3) with quotations "
@@ -71,7 +76,7 @@ def document_of(report: Report, language: str) -> Document:
         w.gettext(_TITLES[kind]),
         f"{name} · {first}" if first == last else f"{name} · {first} – {last}",
         [opening, *_sections(report, w), _basis(report, w), signature],
-        alert=w.gettext("Draft, until the operator signs it"),
+        alert=w.gettext(_SIMULATED if evidence.is_simulated else N_("Draft, until the operator signs it")),
     )
 
 
@@ -89,6 +94,8 @@ def _sections(report: Report, w: Words) -> list[Section]:
 def _warnings(report: Report, w: Words) -> Iterator[Block]:
     request, evidence = report.request, report.evidence
     first, last = evidence.days
+    if evidence.is_simulated:
+        yield Alert(w.gettext(_SIMULATED))
     yield Alert(w.gettext(_DRAFT))
     yield from (Alert(w.gettext(message)) for message in shortfalls(evidence.policy))
     if (request.since or first) < first or (request.until or last) > last:
@@ -113,9 +120,10 @@ def _basis(report: Report, w: Words) -> Section:
         (N_("Period"), f"{start} – {end} ({evidence.zone.key})"),
         (N_("Events of the period"), " – ".join(map(w.number, evidence.events)) if evidence.events else UNKNOWN),
         (N_("Last event that was read"), w.number(report.request.last_event)),
+        (N_("Checkpoint of the log at that event"), report.checkpoint),
         (N_("Policy versions"), ", ".join(str(stretch.policy.version) for stretch in evidence.stretches)),
         (N_("Hash of the inputs (SHA-256)"), evidence.digest()),
         (N_("Program"), f"gig-dispatch {report.version}"),
     )
     table = TableBlock("", [w.gettext("Item"), w.gettext("Value")], [(w.gettext(a), b) for a, b in rows], (0, 1))
-    return Section(w.gettext("Basis of this document"), [table, w.text(_HOW_TO_VERIFY), w.text(_SOURCES)])
+    return Section(w.gettext("Basis of this document"), [table, *map(w.text, (_HOW_TO_VERIFY, _CHECKPOINT, _SOURCES))])

@@ -16,6 +16,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import DAY_US, timestamp
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, LogStore
+from dispatcher.log.tree.stored import seal_in_process
 from dispatcher.measures import Measures
 from gig.v1.events_pb2 import Event
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
@@ -85,6 +86,13 @@ def counts(monkeypatch) -> list[int]:
     return counts
 
 
+async def seal(dsn: str, market_id: str, counts: list[int]) -> None:
+    """Seal a log, as a courier's page has the server do, and then begin a new count."""
+    counts.append(0)
+    await asyncio.to_thread(seal_in_process, dsn, market_id)
+    counts[-1] = 0
+
+
 @pytest.mark.parametrize("draft", [by_server, by_command])
 async def test_a_month_takes_as_many_events_in_a_long_history_as_in_a_short_one(
     pool, postgres, monkeypatch, counts, draft
@@ -92,8 +100,9 @@ async def test_a_month_takes_as_many_events_in_a_long_history_as_in_a_short_one(
     monkeypatch.setattr("dispatcher.log.store.RECENT_SNAPSHOTS", 2)
     monkeypatch.setattr("dispatcher.log.store.EARLIER_SNAPSHOTS", 2)
     for log in (steady(10), steady(104, 104)):
-        counts.append(0)
-        assert await draft(postgres.dsn, await stored(pool, log, 4), **JUNE) == from_all(log, **JUNE)
+        market_id = await stored(pool, log, 4)
+        await seal(postgres.dsn, market_id, counts)
+        assert await draft(postgres.dsn, market_id, **JUNE) == from_all(log, **JUNE)
     assert 0 < counts[0] == counts[1] < len(steady(10))
 
 
@@ -101,7 +110,7 @@ async def test_a_month_whose_snapshots_are_deleted_takes_no_more_events_as_years
     for log in (steady(10), steady(10, 104)):
         market_id = await stored(pool, log, 4)
         await pool.execute(query("drop_old_snapshots"), market_id, len(log))
-        counts.append(0)
+        await seal(postgres.dsn, market_id, counts)
         assert await by_server(postgres.dsn, market_id, **JUNE) == from_all(log, **JUNE)
     assert len(steady(10, 5)) < counts[0] == counts[1] < len(steady(10))
 

@@ -54,6 +54,8 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
     assert set(jobs) <= {line.job_id for line in statement.lines}
     await expect(seen.page.locator("#decisions li").nth(6)).to_be_attached()
     assert await seen.page.locator("#decisions").evaluate("(list) => list.scrollHeight <= list.clientHeight")
+    await expect(seen.page.locator("#save-receipt")).to_be_visible()
+    await expect(seen.page.locator("#log-warnings")).to_be_hidden()
     assert seen.faults == []
 
 

@@ -7,6 +7,7 @@ import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 import { isOpen, labelHandovers, latestAttempt, missedStops, PICKUP, RETURN, stopOf } from "/assets/shared/stops.js";
 import { workedSeconds } from "/assets/shared/timesheet.js";
+import { witness } from "/assets/shared/witness.js";
 
 // A stream that a change of the network has cut looks like a quiet one, so the page renews it.
 const STREAM_MS = 120_000;
@@ -209,16 +210,19 @@ function showRefusal({ hasWrongCode, label }, problem) {
 // --- the server
 
 let earningsAfter = "";
+// Before each new stream, the server may have stopped, and its log may have changed.
+let welcomes = 0;
 
 /** Read today's earnings if they may have changed. */
 async function readEarnings() {
   const date = localDate(now());
   const { jobsCompleted, shiftPayMinorUnits, state: phase } = state.work.courier ?? {};
-  const after = [date, jobsCompleted, shiftPayMinorUnits, phase, isHourly(), state.notices[0]?.time].join();
+  const after = [date, jobsCompleted, shiftPayMinorUnits, phase, isHourly(), state.notices[0]?.time, welcomes].join();
   if (after === earningsAfter) return;
-  state.earnings = (
-    await ask("PayService/GetStatement", { workerId: courierId, period: { date, length: "PERIOD_LENGTH_DAY" } })
-  ).total;
+  const period = { date, length: "PERIOD_LENGTH_DAY" };
+  const statement = await ask("PayService/GetStatement", { workerId: courierId, period });
+  state.earnings = statement.total;
+  if (!isWatching) witness(statement);
   if (isHourly()) {
     const { rows = [] } = await ask("PayService/GetTimesheet", { courierId });
     state.workedS = workedSeconds(rows.filter(({ shift }) => localDate(epoch(shift.startTime)) === date));
@@ -328,7 +332,10 @@ export function watch() {
 }
 
 async function receive({ number, welcome, notice, offerClosed, job }) {
-  if (welcome) state.resumeToken = welcome.resumeToken;
+  if (welcome) {
+    state.resumeToken = welcome.resumeToken;
+    welcomes++;
+  }
   if (number && BigInt(number) <= BigInt(state.lastReceived)) return;
   if (notice) await showNotice(notice);
   if (offerClosed) showClosed(offerClosed);

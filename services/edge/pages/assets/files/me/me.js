@@ -23,6 +23,7 @@ import { nameOf } from "/assets/shared/names.js";
 import { followPolicy } from "/assets/shared/notice.js";
 import { reportForm } from "/assets/shared/reports.js";
 import { timesheet } from "/assets/shared/timesheet.js";
+import { saveProof, witness } from "/assets/shared/witness.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
@@ -100,6 +101,18 @@ async function loadStatement() {
     ),
   );
   drawAccount(currency);
+  if (viewer.role === "courier") drawReceipt(statement);
+}
+
+async function drawReceipt(shown) {
+  const receipt = await witness(shown);
+  if (shown !== statement) return;
+  $("receipt").hidden = !shown.lines && !shown.transfers;
+  $("receipt-text").textContent = receipt
+    ? gettext("The server has signed these times and amounts. A saved receipt proves them, even if its records change.")
+    : gettext("This device has no valid receipt for these lines.");
+  $("save-receipt").hidden = !receipt;
+  $("save-receipt").onclick = () => saveProof("receipt", receipt);
 }
 
 function drawAccount(currency) {

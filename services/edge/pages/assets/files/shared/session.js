@@ -90,9 +90,13 @@ function checkViewer() {
   return checking;
 }
 
+/** The cache with couriers' receipts. Only their own sign-out deletes it, so that the server cannot. */
+export const RECEIPTS = "receipts";
+
 export async function signOut() {
   const found = await readResponse(await inTurn(() => fetch("/session", { method: "DELETE" })));
   viewer = found;
+  await globalThis.caches?.delete(RECEIPTS).catch(() => {});
   if (found.sign_out_url) location.assign(found.sign_out_url);
   else startAgain("");
 }

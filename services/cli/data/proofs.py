@@ -1,0 +1,233 @@
+"""Use checkpoints and receipts: witness a server, check a receipt, and compare both with a log."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from dataclasses import asdict, dataclass
+from datetime import UTC
+from pathlib import Path
+from typing import Annotated
+
+import aiohttp
+import typer
+from google.protobuf.json_format import MessageToJson, Parse, ParseDict, ParseError
+from rich.table import Table
+
+from dispatcher.core import money
+from dispatcher.core.formatting import moment_text, plural
+from dispatcher.core.ids import PSEUDONYM
+from dispatcher.core.messages import value_name
+from dispatcher.core.times import micros
+from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint
+from dispatcher.log.tree.leaves import LogTree, pay_of
+from dispatcher.log.tree.merkle import ProofError, check_consistency
+from dispatcher.log.tree.receipts import LEAF_HEAD, ProvedLine, check_receipt
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import log_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail, reported, warn
+from services.cli.output import print_table
+
+# Exit code of a witness that got no checkpoint, so that a script can tell an outage from a change.
+NO_CHECKPOINT = 3
+CALL_LIMIT_S = 60.0
+
+ProofFiles = Annotated[
+    list[Path] | None,
+    typer.Option(
+        "--proof",
+        help="A file that the log must agree with: a witness's checkpoint, or a courier's receipt or evidence. "
+        "Repeat it for several.",
+        show_default="none",
+    ),
+]
+
+# --- Files
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """A valid checkpoint or receipt from a file. A checkpoint alone is a receipt without worker and lines."""
+
+    path: Path
+    receipt: pb.Receipt
+    checkpoint: Checkpoint
+    lines: list[ProvedLine]
+
+
+def read_proofs(path: Path) -> list[Proof]:
+    """Return the proofs of a JSON file with one of them or a list. End the command unless all are valid."""
+    try:
+        data = json.loads(path.read_bytes())
+        items = data if data and isinstance(data, list) else [data]
+        return [_proof(path, ParseDict(item, pb.Receipt(), ignore_unknown_fields=True)) for item in items]
+    except ProofError as error:
+        fail(f"{path} proves nothing: {error}", FAILED)
+    except (ValueError, TypeError, RecursionError, ParseError):
+        fail(f"{path} is no checkpoint or receipt: give the JSON file as it was saved", USAGE)
+
+
+def _proof(path: Path, saved: pb.Receipt) -> Proof:
+    if saved.worker_id or saved.entries:
+        return Proof(path, saved, *check_receipt(saved))
+    return Proof(path, saved, open_checkpoint(saved.checkpoint, saved.verifier_key), [])
+
+
+# --- Comparing them with a log
+
+
+class ProofCheck:
+    """Compares the events of a log, from the first one, with the proofs in some files."""
+
+    def __init__(self, paths: list[Path] | None) -> None:
+        self._tree, self._faults = LogTree(), list[str]()
+        # By sequence: the checkpoints that end there, and the receipts with their pay in that event.
+        self._ends: dict[int, list[Proof]] = {}
+        self._pay: dict[int, list[tuple[Proof, str]]] = {}
+        for proof in (proof for path in paths or () for proof in read_proofs(path)):
+            self._ends.setdefault(proof.checkpoint.size, []).append(proof)
+            for entry in proof.receipt.entries:
+                self._pay.setdefault(LEAF_HEAD.unpack_from(entry.leaf)[1], []).append((proof, entry.pay))
+        self.proved_events = 0
+
+    def add(self, event: events_pb.Event) -> events_pb.Event:
+        """Compare the next event, and return it."""
+        if not self._ends:
+            return event
+        self._tree.add(event)
+        size = self._tree.size
+        for proof, pay in self._pay.pop(size, ()):
+            # Leaves name nobody, so only a receipt shows that two people were swapped throughout the log.
+            paid = [person_id for person_id, own in pay_of(event).items() if own == pay]
+            if proof.receipt.worker_id not in paid and not any(map(PSEUDONYM.fullmatch, paid)):
+                self._faults.append(f"{proof.path}: event {size} lacks the lines of {proof.receipt.worker_id}")
+        for proof in self._ends.pop(size, ()):
+            if proof.checkpoint.root == self._tree.root:
+                self.proved_events = size
+            else:
+                why = "the log was changed, or is another one" if self._tree.signer else "this log is pseudonymised"
+                self._faults.append(f"{proof.path}: events 1 to {size} are not those of its checkpoint: {why}")
+        return event
+
+    def faults(self) -> list[str]:
+        """Return a sentence for each disagreement, after the log's last event."""
+        beyond = (
+            f"{proof.path}: its checkpoint covers {size} events, but the log has only {self._tree.size}"
+            for size, proofs in self._ends.items()
+            for proof in proofs
+        )
+        return list(dict.fromkeys([*self._faults, *beyond]))
+
+    def summary(self, events: int) -> str:
+        """Return what is proved about the first ``events`` events of a log without faults, and what is not."""
+        proved = min(self.proved_events, events)
+        unchanged = (
+            f"Proved: the times, amounts and decisions of events 1 to {proved} are unchanged since their checkpoint. "
+            "Positions and erasable texts are not covered."
+        )
+        unproved = (
+            f"Not proved: that nobody has changed events {proved + 1} to {events}. For that, give --proof with a "
+            "checkpoint or a receipt that somebody other than the operator has kept."
+        )
+        return "\n".join(text for text, holds in ((unchanged, proved > 0), (unproved, proved < events)) if holds)
+
+
+# --- `gig log receipt`
+
+
+@reported()
+def receipt(
+    file: Annotated[Path, typer.Argument(help="A receipt or the evidence, as a courier's page saves it.")],
+    as_json: options.Json = False,
+) -> None:
+    """Check a courier's receipt without the server, and list the lines that it proves.
+
+    Exit code 1 means that it is not valid.
+    """
+    proofs = read_proofs(file)
+    # The receipts of a day and of its week have the same lines.
+    signed: dict[tuple[str, str], list[ProvedLine]] = {}
+    for proof in (proof for proof in proofs if proof.lines):
+        lines = signed.setdefault((proof.receipt.worker_id, proof.receipt.verifier_key), [])
+        known = set(lines)
+        lines += [line for line in proof.lines if line not in known]
+    if not signed:
+        warn(f"{file} has a valid checkpoint, but no pay lines")
+    for (worker_id, key), lines in signed.items():
+        if as_json:
+            print(json.dumps({"worker_id": worker_id, "verifier_key": key, "lines": [*map(asdict, lines)]}))
+        else:
+            _print_lines(lines)
+            print(f"Proved: {plural(len(lines), 'line')} of {worker_id}, signed with the key\n{key}")
+            print("Not proved: that this is the operator's key. Compare it with the key of a witness.")
+
+
+def _print_lines(lines: list[ProvedLine]) -> None:
+    table = Table("event", "time", "job", "line", "amount")
+    for line in sorted(lines, key=lambda line: line.sequence):
+        kind, amount = value_name(types_pb.PriceLineKind, line.kind), money.text(line.minor_units, line.currency_code)
+        table.add_row(str(line.sequence), moment_text(line.time_us, UTC), line.job_id, kind.replace("_", " "), amount)
+    print_table(table)
+
+
+# --- `gig log witness`
+
+
+@reported()
+def witness(
+    url: Annotated[str, typer.Argument(help="Address of the server's pages, such as https://gig.example.com.")],
+    token: Annotated[str, typer.Option(envvar="GIG_TOKEN", help="Your token, such as a representative's.")],
+    file: Annotated[Path, typer.Option(help="File that keeps the newest checkpoint.")] = Path("checkpoint.json"),
+    market: Annotated[str, typer.Option(help="Id of the market.", show_default="the token's only one")] = "",
+) -> None:
+    """Check that a server's log has only grown since the last run, and keep its checkpoint. This reads no event.
+
+    Exit code 1 means that the past has changed; the file then stays as it is. 3 means that the server gave no
+    checkpoint.
+    """
+    if not url.startswith(("https://", "http://")):
+        fail(f"{url}: the address must begin with https:// or http://", USAGE)
+    kept = read_proofs(file)[0] if file.exists() else None
+    response = asyncio.run(_checkpoint_of(url, token, market, kept.checkpoint.size if kept else 0))
+    key = (kept.receipt if kept else response).verifier_key
+    try:
+        new = open_checkpoint(response.checkpoint, key)
+        if kept:
+            check_consistency(kept.checkpoint.size, kept.checkpoint.root, new.size, new.root, response.consistency)
+    except ProofError as error:
+        if not kept:
+            fail(f"{url} gave no valid checkpoint: {error}", NO_CHECKPOINT)
+        conflict = file.with_suffix(".conflict.json")
+        if not conflict.exists():
+            conflict.write_text(MessageToJson(response), "utf-8")
+        for rewind in response.rewinds:
+            cause = "a backup was restored" if rewind.restored else "its database lost events"
+            time = moment_text(micros(rewind.time), UTC)
+            warn(f"the server claims that the log went back to event {rewind.last_sequence} on {time}, as {cause}")
+        fail(f"the log's past has changed: {error}. Keep {file} and {conflict} as evidence", FAILED)
+    unfinished = file.with_suffix(".unfinished")
+    unfinished.write_text(MessageToJson(pb.Receipt(checkpoint=response.checkpoint, verifier_key=key)), "utf-8")
+    unfinished.replace(file)
+    result = (
+        f"The first {kept.checkpoint.size} are unchanged." if kept else f"Later runs check them with the key\n{key}"
+    )
+    print(f"{file} now holds the checkpoint of {plural(new.size, 'event')} of {new.origin}. {result}")
+
+
+async def _checkpoint_of(url: str, token: str, market: str, known_size: int) -> pb.GetCheckpointResponse:
+    address = f"{url.rstrip('/')}/gig.v1.LogService/GetCheckpoint"
+    headers = {"Authorization": f"Bearer {token.strip()}"} | ({"gig-market": market} if market else {})
+    try:
+        async with (
+            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(CALL_LIMIT_S), headers=headers) as session,
+            session.post(address, json={"knownSize": known_size}) as response,
+        ):
+            text = await response.text()
+        if response.ok:
+            return Parse(text, pb.GetCheckpointResponse(), ignore_unknown_fields=True)
+        reason = f"HTTP {response.status} {text!r:.300}"
+    except (aiohttp.ClientError, TimeoutError, ValueError, ParseError) as error:
+        reason = str(error) or "no response"
+    fail(f"{url} gave no checkpoint, so nothing is checked: {reason}", NO_CHECKPOINT)

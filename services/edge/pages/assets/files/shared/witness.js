@@ -1,0 +1,196 @@
+// Keep the newest checkpoint of the market's log and the courier's receipts, and warn if the past has changed.
+import { ask, marketInAddress } from "/assets/shared/calls.js";
+import { $, button, el, saveFile, showItems } from "/assets/shared/elements.js";
+import { epoch, exactTime, localDate } from "/assets/shared/formats.js";
+import { gettext } from "/assets/shared/language.js";
+import { extendsTree, openCheckpoint, provedLines } from "/assets/shared/merkle.js";
+import { minorUnits, sum } from "/assets/shared/money.js";
+import { markets } from "/assets/shared/names.js";
+import { RECEIPTS, viewerId } from "/assets/shared/session.js";
+
+const LOGS = "logs";
+const KEPT_RECEIPTS = 100;
+const CALL_MS = 20_000;
+// A server that gives statements but no proofs for this long has had time to hash its log.
+const REFUSAL_S = 86_400;
+// On the viewer's own computer, each demonstration is a new market at the same address.
+const IS_LOCAL = ["localhost", "127.0.0.1"].includes(location.hostname);
+const now = () => Date.now() / 1000;
+
+// --- what the device keeps. Unlike localStorage, a cache shows each write to all tabs at once, and has enough space.
+
+const marketId = () => marketInAddress() || [...markets][0];
+const pathOf = (...parts) => `/kept/${[marketId(), ...parts].map(encodeURIComponent).join("/")}/`;
+const read = async (cacheName, path) => (await caches.match(path, { cacheName }))?.json();
+const write = async (cacheName, path, value) =>
+  (await caches.open(cacheName)).put(path, new Response(JSON.stringify(value)));
+
+/**
+ * Run ``work(log)`` in one tab at a time, then keep the log and show its warnings. `log.newest`: the last checkpoint.
+ * `log.alarms`: the checkpoints that a later one did not extend, each with that `conflict`.
+ */
+const withLog = (work) =>
+  navigator.locks.request(pathOf(), async () => {
+    const log = (await read(LOGS, pathOf())) ?? { alarms: [] };
+    await work(log);
+    draw(log);
+    await write(LOGS, pathOf(), log);
+  });
+
+/** Return the addresses of the viewer's receipts from the time after so many alarms, the oldest first. */
+async function receiptsAfter(alarms) {
+  const keys = await (await caches.open(RECEIPTS)).keys();
+  return keys.filter(({ url }) => url.includes(pathOf(viewerId(), alarms)));
+}
+
+// --- checks
+
+/** Call a method that returns a checkpoint. It becomes the newest, also after an alarm, so that checks go on. */
+async function advance(log, method, request = {}) {
+  const old = log.newest && (await openCheckpoint(log.newest));
+  const response = await ask(method, { ...request, knownSize: old?.size }, AbortSignal.timeout(CALL_MS));
+  const { checkpoint, verifierKey } = response.receipt ?? response;
+  const newest = { checkpoint, verifierKey };
+  const tree = await openCheckpoint(newest).catch((problem) => {
+    throw Object.assign(problem, { status: 200 });
+  });
+  const isSameKey = verifierKey === log.newest?.verifierKey;
+  if (old && !isSameKey && IS_LOCAL) {
+    log.alarms = [];
+    await caches.delete(RECEIPTS);
+  } else if (old && !(isSameKey && (await extendsTree(old, tree, response.consistency)))) {
+    const { consistency, rewinds = [] } = response;
+    // A rewind that the device knew before explains nothing new.
+    const rewind = rewinds[0]?.time === log.rewindTime ? undefined : rewinds[0];
+    log.alarms.push({ ...log.newest, time: now(), conflict: { ...newest, consistency, rewind } });
+  }
+  log.newest = newest;
+  log.rewindTime = response.rewinds?.[0].time ?? log.rewindTime;
+  return response;
+}
+
+/** Resolve to whether a receipt has the times, jobs and amounts of a statement. It may also have later lines. */
+async function proves(receipt, { lines = [], transfers = [], total }) {
+  const proved = await provedLines(receipt).catch(() => null);
+  if (!proved || receipt.workerId !== viewerId()) return false;
+  const shown = [...lines, ...transfers];
+  const last = Math.max(...shown.map(({ sequence }) => Number(sequence)));
+  const ofPage = shown.map((one) => [one.sequence, Date.parse(one.time), one.jobId, minorUnits(one.minorUnits)]);
+  const ofLog = proved
+    .filter(({ sequence }) => sequence <= last)
+    .map((one) => [one.sequence, BigInt(one.time_us) / 1000n, one.job_id, one.minor_units]);
+  const isSum = sum(lines.map((one) => minorUnits(one.minorUnits))) === minorUnits(total.minorUnits);
+  return isSum && ofPage.map(String).sort().join() === ofLog.map(String).sort().join();
+}
+
+// The last statement that was compared with a receipt: its `content`, and the `receipt` if it `agrees`.
+let checked = {};
+
+async function checkReceipt(log, statement) {
+  const { startTime, endTime, lines, transfers, total } = statement;
+  const content = JSON.stringify([startTime, endTime, lines, transfers, total, log.alarms.length]);
+  if (content === checked.content) return;
+  const { receipt } = await advance(log, "LogService/GetReceipt", { workerId: viewerId(), startTime, endTime });
+  const path = pathOf(viewerId(), log.alarms.length, startTime, endTime);
+  const leaves = new Set(receipt.entries?.map(({ leaf }) => leaf));
+  const hasLostLines = (await read(RECEIPTS, path))?.entries.some(({ leaf }) => !leaves.has(leaf));
+  const agrees = !hasLostLines && (await proves(receipt, statement));
+  checked = { content, agrees, receipt };
+  if (!agrees || !leaves.size) return;
+  await write(RECEIPTS, path, receipt);
+  const cache = await caches.open(RECEIPTS);
+  for (const old of (await receiptsAfter(log.alarms.length)).slice(0, -KEPT_RECEIPTS)) await cache.delete(old);
+}
+
+let latest = null;
+
+/**
+ * Check the log, and a statement that the server has just sent. Warnings appear in the element `log-warnings`. Resolves
+ * to the receipt if it proves the statement.
+ */
+export async function witness(statement) {
+  if (!isSecureContext || !marketId()) return null;
+  let receipt = null;
+  latest = statement;
+  const check = async (log) => {
+    draw(log);
+    if (statement !== latest) return;
+    try {
+      await advance(log, "LogService/GetCheckpoint");
+      await checkReceipt(log, statement);
+      receipt = checked.agrees ? checked.receipt : null;
+      log.refused = null;
+    } catch (problem) {
+      // Without a status, the server was not reached.
+      if (problem.status) log.refused = { first: log.refused?.first ?? now(), last: now() };
+    }
+  };
+  await withLog(check).catch(() => {}); // the browser may forbid storage
+  return receipt;
+}
+
+// --- warnings
+
+/** Let the browser save a receipt, or a list of checkpoints and receipts. */
+export const saveProof = (name, proof) =>
+  saveFile(`${name}-${localDate(now())}.json`, "application/json", [JSON.stringify(proof, null, 1)]);
+
+/** Save a checkpoint, with the receipts from the time after so many alarms. */
+async function saveEvidence(checkpoint, alarms) {
+  const receipts = await Promise.all((await receiptsAfter(alarms)).map((path) => read(RECEIPTS, path)));
+  saveProof("evidence", [checkpoint, ...receipts]);
+}
+
+function explanationOf({ restored, time }) {
+  const values = { time: exactTime(epoch(time)) };
+  return restored
+    ? gettext("The server says that a backup was restored on {time}. This device cannot check that.", values)
+    : gettext("The server says that its database lost records on {time}. This device cannot check that.", values);
+}
+
+function warningsOf({ newest, alarms, refused }) {
+  const save = newest && (() => saveEvidence(newest, alarms.length));
+  const changes = alarms.map((alarm, place) => ({
+    title: gettext("Past records have been changed"),
+    text: gettext("On {time}, the server's records no longer matched those that this device saw before.", {
+      time: exactTime(alarm.time),
+    }),
+    more: alarm.conflict.rewind && explanationOf(alarm.conflict.rewind),
+    isSaved: alarm.isSaved,
+    save: async () => {
+      await saveEvidence(alarm, place);
+      await withLog((log) => Object.assign(log.alarms[place], { isSaved: true }));
+    },
+  }));
+  return [
+    ...changes,
+    checked.agrees === false && {
+      title: gettext("Your pay does not match its receipt"),
+      text: gettext("The server shows other pay lines than those that it has signed."),
+      save,
+    },
+    refused?.last - refused?.first > REFUSAL_S && {
+      title: gettext("The records cannot be checked"),
+      text: gettext("The server has given no valid proof since {time}.", { time: exactTime(refused.first) }),
+      save,
+    },
+  ].filter(Boolean);
+}
+
+const card = ({ title, text, more, save }) =>
+  el(
+    "div",
+    { class: "notice bad stack" },
+    el("h2", {}, title),
+    el("p", {}, text, " ", more),
+    save && el("p", {}, gettext("Save the evidence, and show it to a representative or an authority.")),
+    save && el("div", { class: "buttons" }, button(gettext("Save the evidence"), save, { icon: "download" })),
+  );
+
+/** With the attribute `data-until-saved`, the element leaves out a change once the courier has saved its evidence. */
+function draw(log) {
+  const list = $("log-warnings");
+  const warnings = warningsOf(log).filter(({ isSaved }) => !(isSaved && "untilSaved" in list.dataset));
+  showItems(list, warnings, (warning) => String(warnings.indexOf(warning)), card);
+  list.hidden = !warnings.length;
+}
