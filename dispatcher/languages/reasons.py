@@ -120,24 +120,24 @@ SENTENCES = complete(
         pb.REASON_CODE_BREAKS_CAPACITY_PARCELS: N_("room for {amount} more parcels is missing"),
         pb.REASON_CODE_BREAKS_CAPACITY_WEIGHT_G: N_("the load is {amount} g too heavy"),
         pb.REASON_CODE_BREAKS_SKILLS: N_("the courier lacks {amount} of the required skills"),
-        pb.REASON_CODE_BREAKS_REACH: N_("the way to the pickup is {amount} s too long"),
+        pb.REASON_CODE_BREAKS_REACH: N_("the way to the pickup is {duration} too long"),
         pb.REASON_CODE_BREAKS_EXCLUDED: N_(
             "the courier is blocked from matches with the client, or has recently declined the job"
         ),
-        pb.REASON_CODE_BREAKS_SHIFT_END: N_("the pickup is {amount} s after the end of the shift"),
-        pb.REASON_CODE_BREAKS_RESERVED: N_("the courier reaches a reserved job {amount} s late"),
-        pb.REASON_CODE_BREAKS_LATEST: N_("{amount} s after the latest allowed time"),
-        pb.REASON_CODE_BREAKS_PROMISE: N_("{amount} s after the promised time"),
-        pb.REASON_CODE_BREAKS_RIDE: N_("the ride takes {amount} s longer than allowed"),
-        pb.REASON_CODE_BREAKS_PICKUP_BEFORE_DROPOFF: N_("{amount} s before the job's previous stop"),
+        pb.REASON_CODE_BREAKS_SHIFT_END: N_("the pickup is {duration} after the end of the shift"),
+        pb.REASON_CODE_BREAKS_RESERVED: N_("the courier reaches a reserved job {duration} late"),
+        pb.REASON_CODE_BREAKS_LATEST: N_("{duration} after the latest allowed time"),
+        pb.REASON_CODE_BREAKS_PROMISE: N_("{duration} after the promised time"),
+        pb.REASON_CODE_BREAKS_RIDE: N_("the ride takes {duration} longer than allowed"),
+        pb.REASON_CODE_BREAKS_PICKUP_BEFORE_DROPOFF: N_("{duration} before the job's previous stop"),
         pb.REASON_CODE_BREAKS_MISSING_STOP: N_("the plan leaves out a required stop"),
         # Ratings and standing.
         pb.REASON_CODE_SAFETY_TAG: N_("tagged '{name}': a human looks at it before it counts"),
         pb.REASON_CODE_TAG: N_("tagged '{name}', which the rated person could not control"),
         pb.REASON_CODE_RETALIATION: N_("{stars} stars in answer to {others}"),
-        pb.REASON_CODE_OUTAGE: N_("the service was away for {seconds} s during the job"),
-        pb.REASON_CODE_LATE_PREPARATION: N_("the courier waited {seconds} s at the pickup for the goods"),
-        pb.REASON_CODE_LATE_ASSIGNMENT: N_("the job waited {seconds} s for a courier"),
+        pb.REASON_CODE_OUTAGE: N_("the service was away for {duration} during the job"),
+        pb.REASON_CODE_LATE_PREPARATION: N_("the courier waited {duration} at the pickup for the goods"),
+        pb.REASON_CODE_LATE_ASSIGNMENT: N_("the job waited {duration} for a courier"),
         pb.REASON_CODE_NO_RULE_APPLIES: N_("no rule applies any longer"),
     },
     numbers_of(pb.ReasonCode),
@@ -177,7 +177,9 @@ def sentence(why: Why, language: Language = ENGLISH) -> str:
     texts = dict.fromkeys(names, UNKNOWN)
     for name, value in zip(names, why.values, strict=False):
         if kind := value.WhichOneof("value"):
-            texts[name] = _FORMATS[kind](value, language)
+            # Logs hold the seconds of broken constraints and of excluded ratings as counts.
+            is_seconds = name == "duration" and kind == "count"
+            texts[name] = exact_duration_text(value.count) if is_seconds else _FORMATS[kind](value, language)
     return language.gettext(SENTENCES.get(why.code, UNKNOWN), **texts)
 
 

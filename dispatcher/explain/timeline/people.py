@@ -48,6 +48,8 @@ def review_opened(body: pb.ReviewOpened, words: Narrator) -> str:
 
 
 def statement_added(body: pb.ReviewStatementAdded, words: Narrator) -> str:
+    if body.party_ids:  # only a flag has parties, and its own entry shows the text
+        return words.gettext("The market added a flagged report of {person} to an open review.", person=body.person_id)
     return words.gettext("A review got a statement from {person}: “{text}”", person=body.person_id, text=body.statement)
 
 

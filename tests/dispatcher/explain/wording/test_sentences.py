@@ -117,7 +117,12 @@ def test_what_a_reviewer_wrote_stays_as_it_is() -> None:
     assert sentences.rating(rating, GERMAN).endswith(f"zählt nicht: „{written}“.")
     rating.cause = policy_pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
     rating.why.CopyFrom(reason(types_pb.REASON_CODE_LATE_ASSIGNMENT, Value(count=90)))
-    assert sentences.rating(rating, GERMAN).endswith("Der Auftrag hat 90 s auf einen Kurier gewartet.")
+    assert sentences.rating(rating, GERMAN).endswith("Der Auftrag hat 1 min 30 s auf einen Kurier gewartet.")
+
+
+def test_lateness_shows_in_minutes() -> None:
+    late = reason(types_pb.REASON_CODE_BREAKS_PROMISE, Value(count=2624))
+    assert sentence(late) == "43 min 44 s after the promised time"
 
 
 def test_a_review_that_changes_nothing_says_so_to_the_person_and_to_operators() -> None:

@@ -115,7 +115,7 @@ def test_a_late_kitchen_excludes_the_rating_without_a_tag() -> None:
     bench.progress("COMPLETED")
     rating = rate(bench, 2)
     assert rating.cause == policy_pb.EXCLUSION_CAUSE_LATE_PREPARATION
-    assert "700 s" in sentence_of(rating)
+    assert "11 min 40 s" in sentence_of(rating)
 
 
 def complete_by_new_courier(bench: Bench) -> None:
@@ -155,7 +155,7 @@ def test_an_outage_during_the_job_excludes_the_rating() -> None:
     bench.progress("COMPLETED")
     rating = rate(bench, 1)
     assert rating.cause == policy_pb.EXCLUSION_CAUSE_APP_FAULT
-    assert "away for 90 s" in sentence_of(rating)
+    assert "away for 1 min 30 s" in sentence_of(rating)
     bench.serve("after")
     assert rate(bench, 1, job_id="after").cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
     assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()

@@ -13,6 +13,8 @@ from dispatcher.core.errors import DispatchError, NotYours
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
+from dispatcher.explain.narrator import Narrator
+from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.automation.decisions import Decisions
@@ -238,6 +240,8 @@ def test_the_reviewer_reads_every_flag_and_is_involved_in_none_of_the_jobs() -> 
     (review,) = queries.reviews(bench.market).values()
     assert "Job job was reported" in review.statement
     assert "Job second was reported" in review.statement
+    *_, added = (event for event in bench.log if event.HasField("review_statement_added"))
+    assert entry_of(added, Narrator(bench.market)).sentence.startswith("The market added a flagged report of ")
     for client in ("ann", "ben"):
         with pytest.raises(NotYours, match="in which you were involved"):
             bench.do(Command(ClaimReviewRequest(reviewer_id=client, review_id=review.review_id)))
