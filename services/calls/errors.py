@@ -66,8 +66,6 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
     errors.CONDITIONS,
     "gRPC status of errors",
 )
-# Every status code that a call can end with. INTERNAL stands for unexpected errors.
-CODES = frozenset({*_CODES.values(), grpc.StatusCode.INTERNAL})
 
 
 def status_of(error: errors.DispatchError) -> status_pb2.Status:

@@ -11,12 +11,12 @@ import json
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import date, datetime, timedelta
+from datetime import date, timedelta
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied, value_name
-from dispatcher.core.time_zones import day_start_us
+from dispatcher.core.time_zones import day_start_us, local_day
 from dispatcher.core.times import HOUR_US, SECOND, event_micros, micros
 from dispatcher.log.tree.leaves import LogTree
 from dispatcher.measures import Measures
@@ -124,7 +124,7 @@ class Evidence:
     @property
     def days(self) -> tuple[date, date]:
         """The first and the last day that the log covers."""
-        return _day_of(self.start_us, self.zone), _day_of(max(self.end_us - 1, self.start_us), self.zone)
+        return local_day(self.start_us, self.zone), local_day(max(self.end_us - 1, self.start_us), self.zone)
 
     def counts(self) -> Counter[str]:
         """Return the market's sums under all policies."""
@@ -143,10 +143,6 @@ class Evidence:
         times = self.start_us, self.end_us, self.open_us
         content = [self.market_id, times, people, self.people_behind, stretches, announced]
         return hashlib.sha256(json.dumps(content, sort_keys=True, default=str).encode()).hexdigest()
-
-
-def _day_of(at_us: int, zone: ZoneInfo) -> date:
-    return datetime.fromtimestamp(at_us // SECOND, zone).date()
 
 
 def _nonzero(sums: Mapping[str, int]) -> dict[str, int]:
@@ -200,7 +196,7 @@ class Collector:
         """Begin with the measures of a day before the period and their milestones, in place of all earlier events."""
         for event in milestones:
             if event.HasField("courier_online"):
-                person = Person(_day_of(event_micros(event.time), self._records.policy.zone))
+                person = Person(local_day(event_micros(event.time), self._records.policy.zone))
                 record = CourierRecord(event.courier_online.courier_number)
                 self._followed.setdefault(event.courier_online.courier_id, _Followed(person, record))
             else:
@@ -252,7 +248,7 @@ class Collector:
         if not self._stretches:
             raise WrongState("NO_EVENTS", "the log has no policy yet, so there is nothing to report")
         if end_us < start_us:
-            first, last = (_day_of(at_us, zone) for at_us in (self._log_start_us, self._log_end_us))
+            first, last = (local_day(at_us, zone) for at_us in (self._log_start_us, self._log_end_us))
             raise WrongState("NO_EVENTS", f"the log covers {first} to {last}: choose a period with one of these days")
         if not self._is_over:
             self._end_day(end_us)
@@ -292,7 +288,7 @@ class Collector:
         return self._day >= (self.request.since or date.min) and not self._is_over
 
     def _begin_day(self, at_us: int) -> None:
-        self._day = _day_of(at_us, self._records.policy.zone)
+        self._day = local_day(at_us, self._records.policy.zone)
         self._day_end_us = day_start_us(self._day + DAY, self._records.policy.zone)
 
     def _end_day(self, at_us: int) -> None:
@@ -392,7 +388,7 @@ class Collector:
             self._stretches.append(Stretch(policy, now_us, self._stretches[-1].policy))
         else:
             self._stretches = [Stretch(policy, now_us, None)]
-        if _day_of(now_us, self._records.policy.zone) != self._day:  # in a new time zone
+        if local_day(now_us, self._records.policy.zone) != self._day:  # in a new time zone
             self._end_day(now_us)
         self._begin_day(now_us)
 

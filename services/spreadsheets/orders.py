@@ -17,7 +17,8 @@ from babel.core import get_global
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import shortened
 from dispatcher.core.money import digits_of
-from dispatcher.core.times import HOUR_US, SECOND, set_time
+from dispatcher.core.time_zones import local_day
+from dispatcher.core.times import HOUR_US, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from services.spreadsheets import cells as read
@@ -167,7 +168,7 @@ class Setting:
     @property
     def today(self) -> date:
         """The date in the market."""
-        return datetime.fromtimestamp(self.now_us // SECOND, self.zone).date()
+        return local_day(self.now_us, self.zone)
 
 
 _TIMES = ("pickup_after", "pickup_before", "deliver_after", "deliver_before")

@@ -75,7 +75,7 @@ def may_follow_up(state: MarketState, job: job_pb.Job) -> bool:
         and job.state == job_pb.JOB_STATE_PICKED_UP
         and bool(state.policy_of(job).jobs.nobody_there.follow_up)
         and not is_returning(job)
-        and state.couriers[job.courier_id].state != courier_pb.COURIER_STATE_OFFLINE
+        and state.is_online(job.courier_id)
     )
 
 

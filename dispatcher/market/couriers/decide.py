@@ -19,8 +19,8 @@ from dispatcher.market.state.couriers import admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.market.travel.vehicles import default_capacity
 from dispatcher.money.wages import LONG_SHIFT_US
-from dispatcher.policy.defaults import by_vehicle
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -42,8 +42,7 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     if problems:
         text = f"you cannot go online. {' '.join(problems)}"
         raise WrongState("NOT_ADMITTED", text, courier_id=request.courier_id)
-    courier = state.couriers.get(request.courier_id)
-    if courier is not None and courier.state != OFFLINE:
+    if state.is_online(request.courier_id):
         raise WrongState("ALREADY_ONLINE", "the courier is already online", courier_id=request.courier_id)
     if online.HasField("shift_end") and micros(online.shift_end) <= context.now_us:
         raise InvalidField("online.shift_end", "must be in the future", "PAST_SHIFT_END")
@@ -52,7 +51,7 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
         check_at_most(state, "online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
     profile = copied(online.profile)
     if not profile.HasField("capacity"):
-        profile.capacity.CopyFrom(_default_capacity(state, request.courier_id, profile.vehicle_type))
+        profile.capacity.CopyFrom(default_capacity(state, request.courier_id, profile.vehicle_type))
     event = events_pb.CourierOnline(
         courier_id=request.courier_id,
         courier_number=state.courier_index.get(request.courier_id, len(state.columns.ids)),
@@ -68,18 +67,6 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     event.may_reorder = online.may_reorder
     context.add(courier_online=event)
     return request.courier_id
-
-
-def _default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.VehicleType) -> types_pb.Load:
-    """Return the policy's capacity for a type of vehicle, with the amounts that the courier's profile has instead."""
-    usual = by_vehicle(state.policy.capacities).get(vehicle)
-    if usual is None:
-        raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
-    capacity, profile = copied(usual.capacity), state.profiles.get(courier_id)
-    for own in profile.capacities if profile else ():
-        if own.vehicle_type == vehicle:
-            capacity.MergeFrom(own.capacity)
-    return capacity
 
 
 @decides(GoOfflineRequest)

@@ -24,7 +24,6 @@ from gig.v1 import transparency_service_pb2 as pb
 Event = events_pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
 CORRECTABLE_US = 30 * DAY_US
-_FOLLOW_UPS = (courier_pb.PROGRESS_STEP_TRY_AGAIN, courier_pb.PROGRESS_STEP_RETURN)
 _TAKE_A_JOB = (pb.INTERVENTION_KIND_UNASSIGN_JOB, pb.INTERVENTION_KIND_REASSIGN_JOB)
 
 
@@ -42,7 +41,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
         state.cash_differences = {
             key: one for key, one in state.cash_differences.items() if key[0] not in about.job_ids
         }
-    if about.kind == pb.INTERVENTION_KIND_MARK_RESOLVED or about.step in _FOLLOW_UPS:
+    if about.kind == pb.INTERVENTION_KIND_MARK_RESOLVED or about.step in lifecycle.FOLLOW_UP_STEPS:
         state.setbacks.pop(about.job_ids[0], None)
     if about.kind == pb.INTERVENTION_KIND_SET_CLIENT_LIMITS:
         state.own_limits.pop(about.client_id, None)

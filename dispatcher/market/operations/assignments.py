@@ -103,8 +103,7 @@ def unassign_job(state: MarketState, request: InterveneRequest, context: Context
     record(context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, **about_job(job))
     record_for_asked(state, context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, job, job.courier_id)
     if job.state == lifecycle.OFFERED:
-        for offer in open_offers(state, job.offer_id):
-            context.add(offer_answered=withdrawal(offer, OPERATOR_DECIDED))
+        withdraw(state, (offer.offer_id for offer in open_offers(state, job.offer_id)), context)
     else:
         take_job(job, context)
     return job.job_id

@@ -12,7 +12,6 @@ from dispatcher.market.shared.client_limits import has_lowered_limit
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import GOOD_ACCOUNT, person_key
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.standing import Level
@@ -77,8 +76,7 @@ def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
 
 def check_erasable(state: MarketState, person: str) -> None:
     """Raise WrongState while a person is online, is under review, or has a job, series or open account."""
-    courier = state.couriers.get(person)
-    if courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE:
+    if state.is_online(person):
         raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person)
     # Ignore jobs that name the person as vendor. Clients choose the vendor, so they could block anybody's erasure.
     live = (job for job in state.jobs.values() if job.client_id == person and job.state not in lifecycle.TERMINAL)

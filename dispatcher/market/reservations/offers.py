@@ -21,7 +21,6 @@ from dispatcher.market.state.set_aside import SetAside
 from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import pace_of, travel_of
 from geo.units import Ints
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from matching.edges.graph import Candidates
@@ -77,7 +76,7 @@ def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: Posi
     offered = (offer.jobs[0].job_id for offer in state.reservation_offers.values() if offer.courier_id == courier_id)
     is_busy = any(job_id != job.job_id and overlap(state, courier_id, job, state.jobs[job_id]) for job_id in offered)
     reasons = _reasons_to_leave_out(state, job, numbers, [courier_id] if is_busy else [])
-    if state.couriers[courier_id].state == courier_pb.COURIER_STATE_OFFLINE:
+    if not state.is_online(courier_id):
         reasons[reasons == EligibilityFilter.SHIFT_END] = 0  # the planned end of a past shift says nothing
     numbers = numbers[reasons == 0]
     problem = replace(problem_of_reservation(state, job, numbers, moved, now_us), max_reach_s=np.inf)

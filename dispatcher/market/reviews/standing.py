@@ -10,7 +10,6 @@ from dispatcher.market.shared.review_procedure import open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import cause_of
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -83,11 +82,11 @@ def change_standing_by_rule(state: MarketState, person_id: str, now_us: int, dra
 def change_standing_by_human(state: MarketState, change: rating_pb.StandingChange, now_us: int, drafts: Drafts) -> str:
     """Apply the decision of a named human, and return its id. A restricted or ended account goes offline."""
     decision_id = _change_standing(state, change, now_us, drafts)
-    courier = state.couriers.get(state.former.present_id(change.person_id))
+    courier_id = state.former.present_id(change.person_id)
     restricted = change.after in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
-    if restricted and courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE and not courier.closing:
+    if restricted and state.is_online(courier_id) and not state.couriers[courier_id].closing:
         reason = "a human restricted or ended the account"
-        couriers.take_offline(state, courier.courier_id, reason, job_pb.FAULT_PLATFORM, drafts)
+        couriers.take_offline(state, courier_id, reason, job_pb.FAULT_PLATFORM, drafts)
     return decision_id
 
 

@@ -54,6 +54,13 @@ def check_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job | None
         vehicles = [one for one in vehicles if amount <= getattr(one.capacity, name)]
 
 
+def default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.VehicleType) -> types_pb.Load:
+    """Return the capacity of a type of vehicle by the courier's profile, or else by the policy. Do not change it."""
+    if (usual := by_vehicle(state.policy.capacities).get(vehicle)) is None:
+        raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
+    return next((own for own in _in_profile(state, courier_id) if own.vehicle_type == vehicle), usual).capacity
+
+
 def _needs(job: job_pb.Job) -> tuple[int, Amounts]:
     return vehicle_mask(job.vehicle_types) or ANY_VEHICLE, amounts_of(largest_load(job))
 
@@ -62,9 +69,13 @@ def _own_vehicles(state: MarketState) -> Iterator[VehicleCapacity]:
     """Yield the vehicle of each courier's latest shift, and those in people's profiles."""
     for courier in state.couriers.values():
         yield VehicleCapacity(vehicle_type=courier.profile.vehicle_type, capacity=courier.profile.capacity)
-    usual = by_vehicle(state.policy.capacities)
-    for profile in state.profiles.values():
-        for own in profile.capacities:
-            vehicle = copied(usual.get(own.vehicle_type, own))
-            vehicle.MergeFrom(own)
-            yield vehicle
+    for person_id in state.profiles:
+        yield from _in_profile(state, person_id)
+
+
+def _in_profile(state: MarketState, person_id: str) -> Iterator[VehicleCapacity]:
+    """Yield the vehicles in a person's profile. Amounts that it leaves out are those of the policy."""
+    for own in state.profiles[person_id].capacities if person_id in state.profiles else ():
+        vehicle = copied(by_vehicle(state.policy.capacities).get(own.vehicle_type, own))
+        vehicle.MergeFrom(own)
+        yield vehicle

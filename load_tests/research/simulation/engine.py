@@ -72,7 +72,6 @@ class Simulation:
         # Wall-clock seconds of each matching round, from the problem to the offers.
         self.round_s: list[float] = []
         self._round_began = 0.0
-        self._start_us = start_us
         self._queue: list[tuple[int, Priority, int, Action]] = []
         self._counter = 0
         # The number of actions in the queue that are not the market's own steps.

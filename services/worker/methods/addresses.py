@@ -14,7 +14,6 @@ from typing import Any
 
 import numpy as np
 import shapely
-from babel.core import get_global
 
 from dispatcher.core.errors import DispatchError, MarketUnavailable, NotAllowed, UnclearAddress, WrongState
 from dispatcher.core.messages import contained_at
@@ -31,6 +30,7 @@ from services.addresses.recipients import Recipients
 from services.addresses.written import has_note, split_note
 from services.calls.call import Call
 from services.calls.caller import CLIENT, OPERATOR
+from services.spreadsheets.cells import country_of
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 
@@ -182,7 +182,7 @@ class Addresses:
         focus = near or _centre(zones)
         candidates = await source.search(text, focus, is_finished=is_finished)
         served = zones.in_service_area(*np.array([one.point for one in candidates]).reshape(-1, 2).T)
-        country = get_global("zone_territories").get(str(queries.time_zone(self._served.market)), "")
+        country = country_of(queries.time_zone(self._served.market)) or ""
         return await asyncio.to_thread(ranked, text, candidates, served.tolist(), focus, country)
 
     @asynccontextmanager

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
-from datetime import date, datetime, timedelta
+from datetime import date, timedelta
 from enum import Enum
 from zoneinfo import ZoneInfo
 
-from dispatcher.core.times import SECOND
+from dispatcher.core.time_zones import local_day
 from services.analysis.archives.figures.matching import unpaid_trips, weekly_pay
 from services.analysis.archives.figures.sums import ByHour, days_with, sums_by_hour
 from services.analysis.archives.figures.timeline import Timeline, timeline_of
@@ -168,9 +168,6 @@ def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
     timeline, weekly, zone = timeline_of(records), weekly_pay(records), ZoneInfo(records.time_zone)
     by_hour = sums_by_hour(replace(records, payments=weekly[0]) if weekly else records, timeline)
 
-    def day_of(time_us: int) -> date:
-        return datetime.fromtimestamp(time_us // SECOND, zone).date()
-
     # A file of restrictions without rows says that there were none.
     empty = {file.content for file in records.files if not file.rows}
     # All parts of a market's own export cover the same time, and it leaves out no commission and no restriction.
@@ -192,7 +189,7 @@ def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
     worked, paid, offered = (days_with(by_hour, name) for name in ("online_us", "payments", "received"))
     driven = days_with(by_hour, "trips", "trip_fares")
     if weekly:
-        first, last = map(day_of, weekly[1])
+        first, last = (local_day(time_us, zone) for time_us in weekly[1])
         paid = sorted(paid + [day for day in driven if first <= day < last])
     files = [days for days in (worked, paid, driven) if days]
     if not records.payments and timeline.source is Content.TRIPS:  # times and trips come from the same file
@@ -200,7 +197,11 @@ def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
     # A file of trips about other days must not take the earnings an hour away.
     period = (_common_days(by_hour, *files) or _common_days(by_hour, worked, paid)) if files else by_hour
     days = {hour.day for hour in period}
-    trips = [t for t in records.trips if t.outcome is Outcome.COMPLETED and t.start_us and day_of(t.start_us) in days]
+    trips = [
+        t
+        for t in records.trips
+        if t.outcome is Outcome.COMPLETED and t.start_us and local_day(t.start_us, zone) in days
+    ]
     evidence = Evidence(
         records,
         timeline,

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import date
 from zoneinfo import ZoneInfo
 
-from dispatcher.core.times import HOUR_US, SECOND
+from dispatcher.core.time_zones import local_day
+from dispatcher.core.times import HOUR_US
 from services.analysis.archives.figures.figure import Evidence, Figure, Gap, Status, lost_rows, own_rows
 from services.analysis.archives.figures.sums import total
 from services.analysis.archives.figures.totals import counted_trips
@@ -66,7 +67,7 @@ def headline_of(evidence: Evidence, measures: tuple[Figure, ...]) -> Headline:
     zone, is_whole = ZoneInfo(records.time_zone), len(evidence.period) == len(evidence.by_hour)
 
     def in_period(time_us: int) -> bool:
-        return is_whole or days[0] <= datetime.fromtimestamp(time_us // SECOND, zone).date() <= days[-1]
+        return is_whole or days[0] <= local_day(time_us, zone) <= days[-1]
 
     if records.trips:
         # No completed trip in the period means that the file of trips is about other days.
