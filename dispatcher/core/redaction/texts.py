@@ -120,9 +120,7 @@ _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     events_pb.CourierOffline: (_Texts(("reason",), _of_courier),),
     events_pb.CourierClosing: (_Texts(("reason",), _of_courier),),
     courier_pb.Admission: (_Texts(("documents",), _of_courier),),
-    people_pb.Profile: (
-        _Texts(("display_name", "phone", "place.label", "place", "roles", "columns", "hourly_wage"), _of_person),
-    ),
+    people_pb.Profile: (_Texts(("display_name", "phone", "place.label", "place", "roles", "columns"), _of_person),),
     rating_pb.Rating: (_Texts(("comment", "tags"), _of_rater),),
     events_pb.ReviewStatementAdded: (_Texts(("statement",), _of_person),),
     transparency_pb.Review: (_Texts(("statement",), _of_subject),),

@@ -50,7 +50,7 @@ UNSEALED = frozenset(
         "ReviewStatementAdded.statement",
         # Profiles.
         *("Profile.display_name", "Profile.phone", "Profile.place", "Profile.roles", "Profile.columns"),
-        *("Profile.hourly_wage", "Admission.documents"),
+        "Admission.documents",
     }
 )
 

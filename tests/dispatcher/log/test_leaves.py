@@ -12,13 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core.events import BODIES
-from dispatcher.core.messages import copied
+from dispatcher.core.messages import copied, parts
 from dispatcher.core.redaction import Erased, redacted, texts
 from dispatcher.core.redaction.people import NAMES_PEOPLE
 from dispatcher.log.files import read_log
 from dispatcher.log.privacy import old_positions
 from dispatcher.log.tree.leaves import UNSEALED, LogTree
 from gig.v1.events_pb2 import Event
+from services.reports.files import file_of
+from services.reports.request import Kind
+from tests.services.reports.markets import busy_log, report
 from tests.support.fuzz.contract import FieldPath, paths_of
 from tests.support.logs import busy_events
 
@@ -127,3 +130,27 @@ def test_a_busy_log_keeps_its_root_when_its_positions_are_rounded_and_removed(si
         for event in events:
             rewriter.rewrite(event)
         assert root(events) == before
+
+
+def forge_unsealed(record: Any, rng: random.Random) -> None:
+    """Give another value to everything that leaves omit, at any depth."""
+    for field in (field for field in record.DESCRIPTOR.fields if name_of(field) in UNSEALED):
+        new = rng.choice(("", "forged")) if field.type == field.TYPE_STRING else rng.randrange(1, 80)
+        if field.message_type:
+            record.ClearField(field.name)
+        elif field.is_repeated:
+            getattr(record, field.name)[:] = [new] * len(getattr(record, field.name))
+        else:
+            setattr(record, field.name, new)
+    for part in parts(record):
+        forge_unsealed(part, rng)
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_nothing_that_leaves_omit_changes_a_document(kind: Kind, size) -> None:
+    events, rng = [*map(copied, busy_log(size))], random.Random(1)
+    events.append(Event(sequence=len(events) + 1, time=events[-1].time, profile_set={"profile": {"person_id": "bo"}}))
+    before = file_of(report(events, kind), "json", "en")
+    for event in events:
+        forge_unsealed(event, rng)
+    assert file_of(report(events, kind), "json", "en") == before

@@ -37,9 +37,11 @@ def test_a_renamed_snapshot_equals_the_erased_log_and_keeps_other_profiles() -> 
     assert list(queries.profiles(market).values()) == [queries.profile(bench.market, "bo")]
 
 
-def test_an_erasure_leaves_only_the_employment_status_under_the_pseudonym() -> None:
+def test_an_erasure_leaves_only_the_employment_status_and_the_wage_under_the_pseudonym() -> None:
     event = redacted(copied(with_profiles().log[-1]), Erased("bo", "erased-0123456789abcdef", frozenset()))
-    left = pb.Profile(person_id="erased-0123456789abcdef", employment_status=pb.EMPLOYMENT_STATUS_MEMBER)
+    left = pb.Profile(
+        person_id="erased-0123456789abcdef", employment_status=pb.EMPLOYMENT_STATUS_MEMBER, hourly_wage=1450
+    )
     assert event.profile_set.profile == left
 
 
