@@ -187,8 +187,13 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
         await page.goto(f"{platform.url}/me?market=paris")
         await expect(page.locator("#save-receipt")).to_be_visible()
 
-        await page.route("**/LogService/*", lambda route: route.fulfill(status=503, json={}))
-        for days in (0, 2):
+        for days, refuse in (
+            (0, lambda route: route.fulfill(status=503, json={})),
+            (0, lambda route: route.fulfill(json={})),
+            (0, lambda route: route.fulfill(body="null")),
+            (2, lambda route: route.abort()),
+        ):
+            await page.route("**/LogService/*", refuse)
             await page.clock.set_system_time(datetime.now(UTC) + timedelta(days))
             await page.reload()
             await expect(page.locator("#receipt")).to_contain_text("no valid receipt")
@@ -211,7 +216,7 @@ MISJUDGED = """async (cases) => {
   const { extendsTree, rootWith } = await import("/assets/shared/merkle.js");
   const wrong = btoa("x".repeat(32)), found = [];
   const damaged = (proof) => [[...proof, wrong], [wrong, ...proof],
-    ...proof.flatMap((_, at) => [proof.with(at, wrong), proof.toSpliced(at, 1)])];
+    ...proof.flatMap((_, at) => [proof.with(at, wrong), proof.with(at, "?"), proof.toSpliced(at, 1)])];
   for (const [old, tree, consistency, inclusion] of cases) {
     const includes = (proof) =>
       rootWith([old.size - 1], old.size - 1, tree.size, proof).then((root) => root === tree.root, () => false);

@@ -54,7 +54,7 @@ async function rootsOf(oldSize, size, proof, knownRoot) {
 
 /** Resolve to whether a tree begins with all leaves of an old one. */
 export async function extendsTree(old, tree, proof = []) {
-  const roots = old.size <= tree.size && (await rootsOf(old.size, tree.size, proof, old.root));
+  const roots = old.size <= tree.size && (await rootsOf(old.size, tree.size, proof, old.root).catch(() => null));
   return Boolean(roots) && roots[0] === old.root && roots[1] === tree.root;
 }
 

@@ -10,9 +10,13 @@ import { RECEIPTS, viewerId } from "/assets/shared/session.js";
 
 const LOGS = "logs";
 const KEPT_RECEIPTS = 100;
+// The server gives no receipt for more events.
+const RECEIPT_EVENTS = 2000;
 const CALL_MS = 20_000;
 // A server that gives statements but no proofs for this long has had time to hash its log.
 const REFUSAL_S = 86_400;
+// Fewer failures in a row can be chance, such as the last call of one shift and the first of the next.
+const REFUSALS = 4;
 // On the viewer's own computer, each demonstration is a new market at the same address.
 const IS_LOCAL = ["localhost", "127.0.0.1"].includes(location.hostname);
 const now = () => Date.now() / 1000;
@@ -51,9 +55,7 @@ async function advance(log, method, request = {}) {
   const response = await ask(method, { ...request, knownSize: old?.size }, AbortSignal.timeout(CALL_MS));
   const { checkpoint, verifierKey } = response.receipt ?? response;
   const newest = { checkpoint, verifierKey };
-  const tree = await openCheckpoint(newest).catch((problem) => {
-    throw Object.assign(problem, { status: 200 });
-  });
+  const tree = await openCheckpoint(newest);
   const isSameKey = verifierKey === log.newest?.verifierKey;
   if (old && !isSameKey && IS_LOCAL) {
     log.alarms = [];
@@ -65,7 +67,7 @@ async function advance(log, method, request = {}) {
     log.alarms.push({ ...log.newest, time: now(), conflict: { ...newest, consistency, rewind } });
   }
   log.newest = newest;
-  log.rewindTime = response.rewinds?.[0].time ?? log.rewindTime;
+  log.rewindTime = response.rewinds?.[0]?.time ?? log.rewindTime;
   return response;
 }
 
@@ -87,7 +89,11 @@ async function proves(receipt, { lines = [], transfers = [], total }) {
 let checked = {};
 
 async function checkReceipt(log, statement) {
-  const { startTime, endTime, lines, transfers, total } = statement;
+  const { startTime, endTime, lines = [], transfers = [], total } = statement;
+  if (new Set([...lines, ...transfers].map(({ sequence }) => sequence)).size > RECEIPT_EVENTS) {
+    checked = {};
+    return;
+  }
   const content = JSON.stringify([startTime, endTime, lines, transfers, total, log.alarms.length]);
   if (content === checked.content) return;
   const { receipt } = await advance(log, "LogService/GetReceipt", { workerId: viewerId(), startTime, endTime });
@@ -120,9 +126,9 @@ export async function witness(statement) {
       await checkReceipt(log, statement);
       receipt = checked.agrees ? checked.receipt : null;
       log.refused = null;
-    } catch (problem) {
-      // Without a status, the server was not reached.
-      if (problem.status) log.refused = { first: log.refused?.first ?? now(), last: now() };
+    } catch {
+      // A lost connection counts too: the server has just sent a statement, and could drop only these calls.
+      log.refused = { first: log.refused?.first ?? now(), last: now(), count: (log.refused?.count ?? 0) + 1 };
     }
   };
   await withLog(check).catch(() => {}); // the browser may forbid storage
@@ -150,6 +156,7 @@ function explanationOf({ restored, time }) {
 
 function warningsOf({ newest, alarms, refused }) {
   const save = newest && (() => saveEvidence(newest, alarms.length));
+  const isRefused = refused?.count >= REFUSALS && refused.last - refused.first > REFUSAL_S;
   const changes = alarms.map((alarm, place) => ({
     title: gettext("Past records have been changed"),
     text: gettext("On {time}, the server's records no longer matched those that this device saw before.", {
@@ -169,7 +176,7 @@ function warningsOf({ newest, alarms, refused }) {
       text: gettext("The server shows other pay lines than those that it has signed."),
       save,
     },
-    refused?.last - refused?.first > REFUSAL_S && {
+    isRefused && {
       title: gettext("The records cannot be checked"),
       text: gettext("The server has given no valid proof since {time}.", { time: exactTime(refused.first) }),
       save,
