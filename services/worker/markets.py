@@ -79,7 +79,9 @@ class Markets:
         self._metrics = ServiceMetrics(registry)
         self._solver = SolverProcesses(settings.solver_processes, settings.matchers)
         self._rerun_process, self._zone_reader, self._order_reader = WarmProcess(), ZoneReader(), OrderReader()
-        self._past_process, self._seal_process = WarmProcess(call_limit_s=PAST_LIMIT_S), WarmProcess()
+        self._past_process = WarmProcess(call_limit_s=PAST_LIMIT_S)
+        # Pages ask several times a second, and a new process must first read one event for every person on the log.
+        self._seal_process = WarmProcess(idle_limit_s=900.0, most_calls=100_000)
         snapshots, retention = TaskTimer(snapshot_tasks.CHECK_EVERY_S), TaskTimer(retention_tasks.EVERY_S)
         self.supervision = Supervision()
         self._shared = SharedParts(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from concurrent.futures import BrokenExecutor
 
 import pytest
 
@@ -21,8 +22,10 @@ from dispatcher.log.upgrading import upgrade_log
 from dispatcher.market import queries
 from gig.v1.log_service_pb2 import GetCheckpointRequest, GetReceiptRequest, Receipt
 from gig.v1.pay_service_pb2 import GetStatementRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.policy_pb2 import PrivacyPolicy
 from gig.v1.transparency_service_pb2 import EraseMyDataRequest
+from services.runtime.warm_process import WarmProcess
 from services.worker.methods import log_service
 from services.worker.privacy import erasures
 from services.worker.recovery.restoring import restore
@@ -82,7 +85,7 @@ async def test_a_receipt_proves_the_lines_of_a_statement_and_nothing_else(coop, 
             check_receipt(one)
 
 
-@pytest.mark.parametrize(("role", "person_id"), [("client", "shop"), ("courier", "bo")])
+@pytest.mark.parametrize(("role", "person_id"), [("client", "shop"), ("courier", "bo"), ("client", "olu")])
 async def test_checkpoints_hold_during_an_erasure_and_when_the_person_returns(
     coop, monkeypatch, role, person_id
 ) -> None:
@@ -96,6 +99,7 @@ async def test_checkpoints_hold_during_an_erasure_and_when_the_person_returns(
     monkeypatch.setattr(erasures, "rewrite_log", watched)
     async with coop("payments.on_account = false") as here:
         await here.serve()
+        await here.olu.call(SetProfileRequest(person_id=person_id, display_name="bo", hourly_wage=0))
         await witness.look(here)
         erase = EraseMyDataRequest(request_id="e", person_id=person_id)
         assert (await here.market.transparency.EraseMyData(erase, metadata=caller(role, person_id))).pseudonym
@@ -128,6 +132,27 @@ async def test_a_long_log_is_sealed_in_batches_while_callers_are_asked_to_wait(c
             with pytest.raises(Exception, match="not sealed yet"):
                 await here.market.proofs.GetCheckpoint(GetCheckpointRequest(), metadata=caller("courier", "bo"))
         await asyncio.gather(*(Witness().look(here) for _ in range(3)))
+
+
+@pytest.mark.parametrize("has_committed", [False, True])
+async def test_sealing_goes_on_after_its_process_dies(coop, monkeypatch, has_committed: bool) -> None:
+    witness, run = Witness(), WarmProcess.run
+
+    async def die(*arguments):
+        if has_committed:
+            await run(*arguments)
+        stored._recent.clear()
+        raise BrokenExecutor
+
+    async with coop() as here:
+        await witness.look(here)
+        await here.serve()
+        with monkeypatch.context() as dying:
+            dying.setattr(WarmProcess, "run", die)
+            with pytest.raises(Exception, match="not sealed yet"):
+                await here.market.proofs.GetCheckpoint(GetCheckpointRequest(), metadata=caller("courier", "bo"))
+        await here.serve()
+        await witness.look(here)
 
 
 async def test_a_changed_amount_breaks_new_receipts_or_else_the_next_checkpoint(coop, pool) -> None:
