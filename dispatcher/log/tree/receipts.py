@@ -46,9 +46,11 @@ def check_receipt(receipt: pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]]:
     checkpoint = open_checkpoint(receipt.checkpoint, receipt.verifier_key)
     if open_note(receipt.attribution, receipt.verifier_key) != attribution_of(receipt):
         raise ProofError("the server has signed the receipt for another person or with other lines")
+    if not receipt.worker_id.isprintable():
+        raise ProofError("worker_id has control characters")
     try:
         return checkpoint, [line for entry in receipt.entries for line in _proved_lines(entry, checkpoint)]
-    except (struct.error, ValueError, LookupError, TypeError) as error:
+    except (struct.error, ValueError, LookupError, TypeError, OverflowError) as error:
         raise ProofError(f"an entry of the receipt is not valid: {error}") from error
 
 
@@ -60,4 +62,7 @@ def _proved_lines(entry: pb.ReceiptEntry, checkpoint: Checkpoint) -> list[Proved
         raise ProofError(f"event {sequence} does not have these lines")
     pay = json.loads(entry.pay)
     about = sequence, int(pay["time_us"]), pay["job_id"], pay["review_id"], pay["currency_code"]
-    return [ProvedLine(*about, line["kind"], line["account"], int(line["minor_units"])) for line in pay["lines"]]
+    # Anybody can sign a receipt with a key of their own. Control characters could hide that key in a terminal.
+    if not "".join(about[2:]).isprintable():
+        raise ProofError(f"event {sequence} has control characters")
+    return [ProvedLine(*about, int(one["kind"]), int(one["account"]), int(one["minor_units"])) for one in pay["lines"]]

@@ -17,7 +17,7 @@ from rich.table import Table
 from dispatcher.core import money
 from dispatcher.core.formatting import moment_text, plural
 from dispatcher.core.ids import PSEUDONYM
-from dispatcher.core.messages import value_name
+from dispatcher.core.messages import name_or_number
 from dispatcher.core.times import micros
 from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint
 from dispatcher.log.tree.leaves import LogTree, pay_of
@@ -91,6 +91,7 @@ class ProofCheck:
             for entry in proof.receipt.entries:
                 self._pay.setdefault(LEAF_HEAD.unpack_from(entry.leaf)[1], []).append((proof, entry.pay))
         self.proved_events = 0
+        self._erased: set[str] = set()
 
     def add(self, event: events_pb.Event) -> events_pb.Event:
         """Compare the next event, and return it."""
@@ -99,17 +100,34 @@ class ProofCheck:
         self._tree.add(event)
         size = self._tree.size
         for proof, pay in self._pay.pop(size, ()):
-            # Leaves name nobody, so only a receipt shows that two people were swapped throughout the log.
-            paid = [person_id for person_id, own in pay_of(event).items() if own == pay]
-            if proof.receipt.worker_id not in paid and not any(map(PSEUDONYM.fullmatch, paid)):
-                self._faults.append(f"{proof.path}: event {size} lacks the lines of {proof.receipt.worker_id}")
+            self._check_holder(proof, [person_id for person_id, own in pay_of(event).items() if own == pay])
         for proof in self._ends.pop(size, ()):
             if proof.checkpoint.root == self._tree.root:
                 self.proved_events = size
             else:
-                why = "the log was changed, or is another one" if self._tree.signer else "this log is pseudonymised"
+                why = self._cause(proof)
                 self._faults.append(f"{proof.path}: events 1 to {size} are not those of its checkpoint: {why}")
         return event
+
+    def _check_holder(self, proof: Proof, paid: list[str]) -> None:
+        """Check whom the last event pays. Leaves name nobody, so only a receipt shows that people were renamed."""
+        worker_id = proof.receipt.worker_id
+        if worker_id in paid:
+            return
+        # A true erasure leaves the id in no earlier event.
+        if worker_id in self._tree.people or not any(map(PSEUDONYM.fullmatch, paid)):
+            self._faults.append(f"{proof.path}: event {self._tree.size} lacks the lines of {worker_id}")
+        elif worker_id not in self._erased:
+            self._erased.add(worker_id)
+            warn(f"the log has the lines of {worker_id} under a pseudonym. Not proved: that they asked for an erasure")
+
+    def _cause(self, proof: Proof) -> str:
+        """Return what can explain a checkpoint with another root."""
+        if self._tree.signer is None:
+            return "this log has no key, so it was pseudonymised or changed"
+        if self._tree.signer.verifier_key != proof.receipt.verifier_key:
+            return "the log has another key, so one of the two is forged or belongs to another market"
+        return "the log was changed"
 
     def faults(self) -> list[str]:
         """Return a sentence for each disagreement, after the log's last event."""
@@ -167,7 +185,8 @@ def receipt(
 def _print_lines(lines: list[ProvedLine]) -> None:
     table = Table("event", "time", "job", "line", "amount")
     for line in sorted(lines, key=lambda line: line.sequence):
-        kind, amount = value_name(types_pb.PriceLineKind, line.kind), money.text(line.minor_units, line.currency_code)
+        kind = name_or_number(types_pb.PriceLineKind, line.kind)
+        amount = money.text(line.minor_units, line.currency_code)
         table.add_row(str(line.sequence), moment_text(line.time_us, UTC), line.job_id, kind.replace("_", " "), amount)
     print_table(table)
 
@@ -189,7 +208,10 @@ def witness(
     """
     if not url.startswith(("https://", "http://")):
         fail(f"{url}: the address must begin with https:// or http://", USAGE)
-    kept = read_proofs(file)[0] if file.exists() else None
+    proofs = read_proofs(file) if file.exists() else []
+    if any(proof.lines for proof in proofs):
+        fail(f"--file: {file} holds a receipt, which a new checkpoint would replace: choose another file", USAGE)
+    kept = proofs[0] if proofs else None
     response = asyncio.run(_checkpoint_of(url, token, market, kept.checkpoint.size if kept else 0))
     key = (kept.receipt if kept else response).verifier_key
     try:
@@ -197,11 +219,11 @@ def witness(
         if kept:
             check_consistency(kept.checkpoint.size, kept.checkpoint.root, new.size, new.root, response.consistency)
     except ProofError as error:
-        if not kept:
-            fail(f"{url} gave no valid checkpoint: {error}", NO_CHECKPOINT)
         conflict = file.with_suffix(".conflict.json")
         if not conflict.exists():
             conflict.write_text(MessageToJson(response), "utf-8")
+        if response.verifier_key != key:
+            warn(f"the key was {key}, and now is {response.verifier_key}: check the address and --market")
         for rewind in response.rewinds:
             cause = "a backup was restored" if rewind.restored else "its database lost events"
             time = moment_text(micros(rewind.time), UTC)
@@ -226,7 +248,9 @@ async def _checkpoint_of(url: str, token: str, market: str, known_size: int) -> 
         ):
             text = await response.text()
         if response.ok:
-            return Parse(text, pb.GetCheckpointResponse(), ignore_unknown_fields=True)
+            found = Parse(text, pb.GetCheckpointResponse(), ignore_unknown_fields=True)
+            open_checkpoint(found.checkpoint, found.verifier_key)  # an unsigned response is no evidence of a change
+            return found
         reason = f"HTTP {response.status} {text!r:.300}"
     except (aiohttp.ClientError, TimeoutError, ValueError, ParseError) as error:
         reason = str(error) or "no response"

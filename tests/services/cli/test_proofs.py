@@ -21,8 +21,10 @@ from dispatcher.core.redaction.people import Erased
 from dispatcher.core.redaction.records import redacted
 from dispatcher.log.files import write_log
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from dispatcher.log.tree.checkpoints import Signer
 from dispatcher.log.tree.leaves import LogTree, leaf_of
-from dispatcher.log.tree.receipts import attribution_of
+from dispatcher.log.tree.merkle import leaf_hash
+from dispatcher.log.tree.receipts import LEAF_HEAD, attribution_of, commitment
 from dispatcher.market import Market
 from gig.v1.events_pb2 import Event
 from gig.v1.log_service_pb2 import Receipt
@@ -125,6 +127,48 @@ def test_a_receipt_allows_an_erasure_but_no_other_new_name(name: str, code: int)
     assert gig("log", "check", "new.log", "--proof", "receipt.json").exit_code == code
 
 
+def test_an_erasure_is_pointed_out_and_cannot_give_a_name_to_somebody_else() -> None:
+    events = [*map(copied, day())]
+    for old, new, code, message in (("bo", f"erased-{0:016}", 0, "asked for an erasure"), ("ann", "bo", 1, "lacks")):
+        write_log(Path("new.log"), [redacted(event, Erased(old, new, frozenset())) for event in events])
+        done = gig("log", "check", "new.log", "--proof", "receipt.json")
+        assert (done.exit_code, done.stderr.count(message)) == (code, 1)
+
+
+def test_a_checkpoint_that_anybody_could_have_signed_does_not_accuse_the_operator() -> None:
+    signer = Signer("gig-dispatch/paris", bytes(32))
+    forged = {"checkpoint": signer.checkpoint(5, bytes(32)), "verifierKey": signer.verifier_key}
+    Path("odd.json").write_text(json.dumps(forged), "utf-8")
+    assert "another key" in gig("log", "check", "true.log", "--proof", "odd.json").stderr
+
+
+@pytest.mark.parametrize(
+    "part", ["origin", "worker_id", "time_us", "job_id", "currency_code", "lines", "kind", "account", "minor_units"]
+)
+def test_a_signed_receipt_with_any_content_neither_crashes_nor_controls_the_terminal(part: str) -> None:
+    for odd in (None, [1], -(10**400), float("inf"), "\x1bc"):
+        line = {"kind": 1, "account": 2, "minor_units": "1", part: odd}
+        about = {"time_us": "1", "job_id": "", "review_id": "", "currency_code": "EUR", "lines": [line], part: odd}
+        pay, signer = json.dumps(about), Signer(str(about.get("origin", "log")), bytes(32))
+        leaf = LEAF_HEAD.pack(1, 1, b"") + commitment(bytes(32), pay)
+        receipt = Receipt(checkpoint=signer.checkpoint(1, leaf_hash(leaf)), verifier_key=signer.verifier_key)
+        receipt.worker_id = str(about.get("worker_id", "bo"))
+        receipt.entries.add(leaf=leaf, salt=bytes(32), pay=pay)
+        receipt.attribution = signer.sign(attribution_of(receipt))
+        Path("odd.json").write_text(json.dumps(MessageToDict(receipt)), "utf-8")
+        assert "\x1b" not in gig("log", "receipt", "odd.json").output
+
+
+@pytest.mark.parametrize("url", ["gig.example.com", "http://", "http://[", "http://a:b", "http://a:b@127.0.0.1:1"])
+def test_a_witness_names_a_malformed_address_and_raises_no_alarm(url: str) -> None:
+    done = gig("log", "witness", url, "--token", "t")
+    assert (done.exit_code in (2, 3), url in done.stderr) == (True, True)
+
+
+def test_a_witness_never_replaces_a_receipt() -> None:
+    assert "holds a receipt" in gig("log", "witness", "http://", "--token", "t", "--file", "receipt.json").stderr
+
+
 def test_a_pseudonymised_log_confirms_figures_and_says_why_it_confirms_no_checkpoint() -> None:
     evaluate("true")
     write_log(Path("new.log"), map(Pseudonyms(bytes(16)).rewrite, map(copied, day())))
@@ -154,6 +198,7 @@ async def test_a_witness_keeps_its_checkpoint_whatever_a_server_responds() -> No
     other_key[0].market_opened.secret = b"x" * 32
     restored = checkpoint_of(day()[:5]) | {"rewinds": [{"lastSequence": 5, "restored": True}]}
     cases = [
+        *((web.json_response(odd), 3, "nothing is checked") for odd in ({}, [], None, 1, {"checkpoint": "x"})),
         (web.json_response(restored), 1, "a backup was restored"),
         (web.json_response(checkpoint_of(other_key)), 1, "does not match the log's key"),
         (web.json_response({"message": "try later"}, status=503), 3, "try later"),
