@@ -63,6 +63,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            # The address of your web pages, as in workers/workers.yaml. Invitations and tracking links begin with it.
+            - name: GIG_PUBLIC_URL
+              value: https://gig.example.org
             - name: GIG_TOKEN_KEYS
               value: /etc/gig/tokens/keys.json
             - name: GIG_TLS_CERTIFICATE

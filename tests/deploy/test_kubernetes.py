@@ -71,6 +71,10 @@ def test_probes_ask_pages_that_exist_on_the_port_of_the_image(workload: Manifest
         assert question.get("scheme", "HTTP") == ("HTTPS" if "GIG_TLS_CERTIFICATE" in environment(workload) else "HTTP")
 
 
+def test_edges_and_workers_begin_their_links_with_the_same_address() -> None:
+    assert environment(WORKLOADS["edge"])["GIG_PUBLIC_URL"] == environment(WORKLOADS["worker"])["GIG_PUBLIC_URL"]
+
+
 def test_processes_have_time_to_finish() -> None:
     limits = {name: pod(workload)["terminationGracePeriodSeconds"] for name, workload in WORKLOADS.items()}
     pause = container(WORKLOADS["edge"])["lifecycle"]["preStop"]["sleep"]["seconds"]
