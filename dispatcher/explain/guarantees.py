@@ -38,8 +38,12 @@ def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, today: st
     ``today``: a day (ISO 8601), to leave out the rates that were replaced by then.
     """
     for floor in policy.floors:
+        text = ""
         for day, terms in floors.terms_from(floor, today).items():
-            if rates := _rates_text(terms, policy.currency_code, language):
+            # After a rate above 0, a rate of 0 is a change too.
+            if rates := _rates_text(terms, policy.currency_code, language) or (
+                text and language.gettext("{amount} for each hour", amount=amount(0, policy.currency_code, language))
+            ):
                 text = _floor_sentence(floor, rates, policy.pay_period, language)
                 since = day != today and language.date(date.fromisoformat(day), "long")
                 yield language.gettext("From {day}: {rule}", day=since, rule=text) if since else text

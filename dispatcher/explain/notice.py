@@ -17,8 +17,8 @@ from dispatcher.explain.guarantees import guarantees, wage_rules, wage_sentences
 from dispatcher.languages import ENGLISH, N_, Language, quantities, reasons
 from dispatcher.languages.quantities import amount
 from dispatcher.money.tariffs import TRIP_TERMS, band_reason, load_terms, urgency_reason, zone_reason
+from dispatcher.money.terms import ESTIMATE_HOLDS_US, estimates_meals, pay_for_estimate, weights_of
 from dispatcher.policy.defaults import DAY_S
-from dispatcher.policy.terms import ESTIMATE_HOLDS_US, estimates_meals, pay_for_estimate, weights_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
@@ -81,7 +81,7 @@ def _topics(policy: pb.Policy, language: Language, is_mixed: bool, today: str = 
     return [
         [*_monitoring(policy.privacy, language)],
         [language.gettext(automated)],
-        [*_matching(policy, language)],
+        [*_matching(policy, language, today)],
         [*_declining(policy, language)],
         *pay,
         [language.gettext(held)],
@@ -112,8 +112,8 @@ def _monitoring(privacy: pb.PrivacyPolicy, language: Language) -> Iterator[str]:
 # --- Offers
 
 
-def _matching(policy: pb.Policy, language: Language) -> Iterator[str]:
-    matching, weights = policy.matching, weights_of(policy)
+def _matching(policy: pb.Policy, language: Language, today: str) -> Iterator[str]:
+    matching, weights = policy.matching, weights_of(policy, today)
     if matching.matcher:
         message = N_("The operator's own algorithm {matcher} chooses among the couriers who can take a job.")
         yield language.gettext(message, matcher=matching.matcher)
@@ -146,11 +146,11 @@ def _matching(policy: pb.Policy, language: Language) -> Iterator[str]:
         yield language.gettext(message, seconds=quantities.number(weights.income_gap, language))
 
 
-def cost_sentences(policy: pb.Policy, language: Language = ENGLISH) -> list[str]:
+def cost_sentences(policy: pb.Policy, language: Language = ENGLISH, today: str = "") -> list[str]:
     """Return the costs that the short notice leaves out, and the conditions under which its terms count."""
     if policy.matching.matcher or policy.matching.solver == pb.SOLVER_GREEDY_NEAREST:
         return []
-    weights = weights_of(policy)
+    weights = weights_of(policy, today)
     notes = [
         language.gettext("About “{term}”: {note}", term=language.gettext(term.words), note=language.gettext(term.note))
         for name, term in COST_TERMS.items()

@@ -18,7 +18,7 @@ from gig.v1.types_pb2 import Reason
 
 METRES_PER_MILE = Fraction(1_609_344, 1000)
 AMOUNTS = ("per_hour", "per_mile_thousandths", "per_km_thousandths", "per_minute_thousandths", "minimum")
-ONLINE, PLANNED = policy_pb.COUNTED_WORK_ONLINE, policy_pb.COUNTED_WORK_PLANNED
+TIME_ONLINE = ONLINE, PLANNED = policy_pb.COUNTED_WORK_ONLINE, policy_pb.COUNTED_WORK_PLANNED
 ENGAGED, TRIP = policy_pb.COUNTED_WORK_ENGAGED, policy_pb.COUNTED_WORK_TRIP
 JOB, SHIFT, PAY_PERIOD = policy_pb.SETTLED_BY_JOB, policy_pb.SETTLED_BY_SHIFT, policy_pb.SETTLED_BY_PAY_PERIOD
 

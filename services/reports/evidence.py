@@ -114,6 +114,11 @@ class Evidence:
     is_simulated: bool = False
 
     @property
+    def last_day(self) -> str:
+        """The last day of the period (ISO 8601)."""
+        return str(local_day(self.end_us - 1, self.zone))
+
+    @property
     def policy(self) -> policy_pb.Policy:
         """The policy in force at the end of the period, with later names if it has none."""
         policy = copied(self.stretches[-1].policy)

@@ -21,8 +21,8 @@ from dispatcher.measures.catalogue.monetisation.policy_losers import hourly_befo
 from dispatcher.measures.catalogue.monetisation.take_rate import kept_share
 from dispatcher.measures.reading import SMALLEST_GROUP
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
+from dispatcher.money.terms import weights_of
 from dispatcher.policy.document import difference
-from dispatcher.policy.terms import weights_of
 from matching.terms import COST_TERMS
 from services.reports.evidence import Evidence, Person, Stretch
 
@@ -201,8 +201,8 @@ class Notice:
 
 def notice(evidence: Evidence) -> Notice:
     """Return the figures of the notice. They are empty if they would describe fewer than ten people."""
-    stretches, weights = evidence.stretches, weights_of(evidence.policy)
-    rules = [(stretch.policy.matching, weights_of(stretch.policy)) for stretch in stretches]
+    stretches, weights = evidence.stretches, weights_of(evidence.policy, evidence.last_day)
+    rules = [(stretch.policy.matching, weights_of(stretch.policy, evidence.last_day)) for stretch in stretches]
     same = {*takewhile(lambda index: rules[index] == rules[-1], reversed(range(len(stretches))))}
     counts = Counter[str]()
     if sum(not same.isdisjoint(person.work) for person in evidence.people) >= SMALLEST_GROUP:

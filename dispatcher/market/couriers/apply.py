@@ -97,7 +97,7 @@ def period_settled(state: MarketState, event: Event) -> None:
     body = event.period_settled
     courier, clock = state.couriers[body.courier_id], state.clocks[body.courier_id]
     clock.advance(courier.state, state.time_us)
-    clock.add_top_up(body.top_up.minor_units)
+    clock.add_top_up(body.top_up.minor_units, state.job_rules.period_counts)
     # The top-up belongs to the period that ends. The next period begins now if the courier is at work.
     clock.end_period()
     if courier.job_ids:

@@ -14,7 +14,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money.prices import WAITING
 from dispatcher.money.tariffs import tariff_for
-from dispatcher.policy.terms import ESTIMATE_HOLDS_US, pay_for_estimate
+from dispatcher.money.terms import ESTIMATE_HOLDS_US, pay_for_estimate
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb

@@ -19,7 +19,7 @@ from dispatcher.market.payments.odometer import JITTER_M, TRAIL_GAP_US, Odometer
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
-from dispatcher.money.floors import ONLINE, PLANNED
+from dispatcher.money.floors import TIME_ONLINE
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -218,7 +218,7 @@ def count_time_away(state: MarketState, now_us: int) -> None:
     phones, columns = state.phones, state.columns
     if phones is None:
         return
-    if any(floor.counts in (ONLINE, PLANNED) for policy in state.policies_since(0) for floor in policy.floors):
+    if any(floor.counts in TIME_ONLINE for policy in state.policies_since(0) for floor in policy.floors):
         numbers = np.union1d(columns.online_numbers(), columns.numbers_with_jobs())
         out = set(numbers[_cannot_get_work(state, numbers)].tolist())
         for number in out.union(state.courier_index[courier_id] for courier_id in state.silent):

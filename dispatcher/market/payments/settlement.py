@@ -273,7 +273,7 @@ def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: in
     if floors.ONLINE in state.job_rules.period_counts:
         body.away.CopyFrom(duration(away_us))
     due, supported = (
-        max((terms.due(time_us, 0) for terms in state.shift_floors(courier_id, now_us)), default=0)
+        floors.highest(state.shift_floors(courier_id, now_us), dict.fromkeys(floors.TIME_ONLINE, (time_us, 0)))
         for time_us in (online_us, online_us - away_us)
     )
     return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
@@ -299,9 +299,12 @@ def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: 
         for counts, (time_us, metres) in work.items()
     }
     due, supported = floors.highest(terms, work), floors.highest(terms, shown)
-    if all(one.counts == floors.ONLINE for one in terms):
-        return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
-    return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ENGAGED_TIME, unproven_us)
+    check, doubted_us = (
+        (pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
+        if all(one.counts == floors.ONLINE for one in terms)
+        else (pb.PLAUSIBILITY_CHECK_ENGAGED_TIME, unproven_us)
+    )
+    return _floor_hold(body, due, supported, check, doubted_us)
 
 
 def _floor_hold(

@@ -114,23 +114,25 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         job.was_reserved = bool(offer.reservation_offer_id)
     accepted = [offered.job_id for offered in offer.jobs]
     courier.job_ids.extend(accepted)
-    _follow_plan(state, courier, offer, accepted)
+    _follow_plan(state, courier, offer, accepted, ends_leg=event.HasField("driven"))
     # Without ETAs in the event, the plan's times count as announced.
     for job_id, expected in zip(accepted, event.offer_answered.expected, strict=False):
         if expected.HasField("pickup_time"):
             state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
 
 
-def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted: list[str]) -> None:
+def _follow_plan(
+    state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted: list[str], *, ends_leg: bool
+) -> None:
     """Give the courier the plan of an accepted offer.
 
     Record the ETAs at the pickups of the ``accepted`` jobs, and the distance from the stop before.
-    Later changes of the plan do not change them.
+    Later changes of the plan do not change them. ``ends_leg``: the route begins where the last leg has ended.
     """
     number, columns = state.courier_index[courier.courier_id], state.columns
-    here = columns.last_point(number)
+    here = state.clocks[courier.courier_id].position if ends_leg else columns.last_point(number)
     plans.replace_plan(state, courier, offer.plan)
-    plans.update_etas(state, courier, here, max(state.time_us, columns.position_us.item(number)))
+    plans.update_etas(state, courier, columns.last_point(number), max(state.time_us, columns.position_us.item(number)))
     for stop in courier.plan:
         before, here = here, state.visit(stop).point
         if stop.purpose == PICKUP and stop.job_id in accepted:

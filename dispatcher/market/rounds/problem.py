@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 
 from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.time_zones import local_day
 from dispatcher.core.times import SECOND, span
 from dispatcher.market.job_model.stops import StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skills_of
@@ -19,7 +20,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.state.set_aside import NOTHING, SetAside
 from dispatcher.market.travel.plans import left_us, overdue_stop, urgent_jobs
-from dispatcher.policy.terms import applied_weights, pays_driving
+from dispatcher.money.terms import applied_weights, pays_driving
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
@@ -131,7 +132,10 @@ def problem_of(
         at_s=now_us / SECOND,
         truncated=_truncated(state, queue),
         planned=_planned(state, queue, numbers),
-        **_rules(state.policy.matching.SerializeToString(), pays_driving(state.policy)),
+        **_rules(
+            state.policy.matching.SerializeToString(),
+            bool(state.policy.floors) and pays_driving(state.policy, str(local_day(now_us, state.time_zone))),
+        ),
     )
 
 

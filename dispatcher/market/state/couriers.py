@@ -318,10 +318,9 @@ class Clock:
         """Return the engaged time since the last job ended, including the current phase."""
         return self.unchecked_us + (now_us - self.counted_until_us if PHASE_OF.get(state, WAITING) != WAITING else 0)
 
-    def add_distance(self, metres: int, state: courier_pb.CourierState) -> None:
-        """Count engaged metres that the courier has travelled in ``state``."""
-        if state == courier_pb.COURIER_STATE_WITH_JOB:
-            self.trip_metres = saturated(self.trip_metres + metres)
+    def add_distance(self, metres: int, loaded_metres: int) -> None:
+        """Count engaged metres, and the part of them with a load."""
+        self.trip_metres = saturated(self.trip_metres + loaded_metres)
         self.engaged_metres = saturated(self.engaged_metres + metres)
         self.unchecked_metres = saturated(self.unchecked_metres + metres)
         if self.odometer is not None:
@@ -345,11 +344,14 @@ class Clock:
         self.position, self.position_us = position, now_us
         self.counted_until_us, self.shift_us, self.shift_top_up = now_us, [0, 0, 0, 0], 0
 
-    def add_top_up(self, amount: int) -> None:
-        """Add the top-up of a pay period to the shift, by the share of the engaged time that is in the shift."""
-        if engaged_us := sum(self.period_us) - self.period_us[WAITING]:
-            in_shift_us = min(sum(self.shift_us) - self.shift_us[WAITING], engaged_us)
-            self.shift_top_up = saturated(self.shift_top_up + rounded(amount * in_shift_us, engaged_us))
+    def add_top_up(self, amount: int, counted: frozenset[int]) -> None:
+        """Add the top-up of a pay period to the shift, by the share of the counted time that is in the shift."""
+        shift_us, period_us = (
+            sum(phases) - (0 if floors.ONLINE in counted else phases[WAITING])
+            for phases in (self.shift_us, self.period_us)
+        )
+        if period_us:
+            self.shift_top_up = saturated(self.shift_top_up + rounded(amount * min(shift_us, period_us), period_us))
 
     def begin_period(self, now_us: int, policy_version: int, end_us: int = 0) -> None:
         """Begin a pay period."""

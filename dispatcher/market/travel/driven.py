@@ -6,11 +6,14 @@ it into ``Event.driven``. Floors, statements and measures read it there, so it o
 
 from __future__ import annotations
 
+from math import dist
+
 from dispatcher.core.commands import Live
 from dispatcher.core.times import micros, occurred_us
 from dispatcher.market.job_model.stops import HANDOVER, PICKUP, point_of, stop_of
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
+from dispatcher.money.tariffs import BASIS_POINTS
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -32,14 +35,22 @@ def mark_legs(state: MarketState, events: list[Event], live: Live | None = None)
         body = getattr(event, kind)
         ends_early = len(steps) == 1 and kind in _EARLY_ENDS and not event.job_failed.returned
         if ends_early and live and body.courier_id in state.couriers and (seen := live.seen(body.courier_id)):
-            courier, since_us = state.couriers[body.courier_id], state.clocks[body.courier_id].position_us
-            if courier.job_ids[:] == [body.job_id] and since_us < seen.time_us <= occurred_us(body, micros(event.time)):
+            courier, clock = state.couriers[body.courier_id], state.clocks[body.courier_id]
+            if courier.job_ids[:] == [body.job_id] and clock.position_us < seen.time_us <= occurred_us(
+                body, micros(event.time)
+            ):
                 _measure(state, courier, (seen.latitude, seen.longitude), event.driven)
+                goal = _next_stop(state, courier)
+                if (left := dist((seen.latitude, seen.longitude), goal)) < (whole := dist(clock.position, goal)):
+                    event.driven.progress_basis_points = round(BASIS_POINTS * (1 - left / whole))
 
 
 def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end: Point, at_us: int) -> None:
     """Count the leg to ``end``, reached at ``at_us``. A position from before the last counted one adds nothing."""
     clock = state.clocks[courier.courier_id]
+    if share := event.driven.progress_basis_points / BASIS_POINTS:
+        (north, east), goal = clock.position, _next_stop(state, courier)
+        end, at_us = (north + share * (goal[0] - north), east + share * (goal[1] - east)), state.time_us
     if not (is_new := at_us >= clock.position_us):
         end, at_us = clock.position, clock.position_us
     # An event of an earlier version has no leg, and must stay as it is.
@@ -47,7 +58,7 @@ def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end
     if courier.job_ids and not leg.HasField("metres"):
         job_id = event.job_completed.job_id or event.stop_reported.job_id or event.job_failed.job_id
         _measure(state, courier, end, leg, job_id if event.HasField("driven") and is_new else "")
-    clock.add_distance(leg.metres, courier.state)
+    clock.add_distance(leg.metres, leg.loaded_metres)
     clock.position, clock.position_us = end, at_us
 
 
@@ -58,6 +69,14 @@ def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Couri
     """
     number, columns = state.courier_index[courier.courier_id], state.columns
     count_leg(state, event, courier, columns.last_point(number), max(columns.position_us.item(number), confirmed_us))
+
+
+def _next_stop(state: MarketState, courier: courier_pb.Courier) -> Point:
+    """Return the next stop of a courier's plan, or their last counted position if no stop is left."""
+    return next(
+        (point_of(stop_of(state.jobs[stop.job_id], stop.stop_id).place.position) for stop in courier.plan),
+        state.clocks[courier.courier_id].position,
+    )
 
 
 def _measure(

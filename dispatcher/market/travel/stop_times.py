@@ -13,7 +13,7 @@ from dispatcher.market.job_model.promises import trip_of
 from dispatcher.market.job_model.schedule import Visit, ordered_until_us, visits_of
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, is_estimated, ready_us
 from dispatcher.market.state.market import MarketState
-from dispatcher.policy.terms import estimates_meals
+from dispatcher.money.terms import estimates_meals
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
 from geo.units import Point

@@ -85,6 +85,8 @@ class Trip:
     city: str = ""
     # The length by which the trip was priced, if ``metres`` is its part of a route that trips can share.
     priced_metres: float | None = None
+    # The same for ``to_pickup_metres``.
+    priced_pickup_metres: float | None = None
 
     @property
     def times(self) -> list[int]:

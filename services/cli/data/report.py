@@ -154,5 +154,5 @@ def _save(report: Report, language: str, folder: Path, quiet: bool) -> None:
         for block in section.blocks:
             if isinstance(block, Blank):
                 print(f"- {block.text}")
-    for message in shortfalls(report.evidence.policy):
+    for message in shortfalls(report.evidence.policy, report.evidence.last_day):
         warn(message)

@@ -108,7 +108,7 @@ TREATMENT = Row(
             Unit.SHARE,
             {"": current("gig:unpaid_time:ratio1h")},
             NOBODY_ONLINE,
-            Limit(0.6, "UnpaidTimeHigh"),
+            Limit(0.75, "UnpaidTimeHigh"),
         ),
         Panel(
             Kind.NUMBER,

@@ -40,7 +40,7 @@ groups:
           action: "Check utilisation, the unpaid share of time and the take rate. Raise the rates of the policy, or let fewer couriers go online."
           page: *page
       - alert: UnpaidTimeHigh
-        expr: gig:unpaid_time:ratio1h > 0.6
+        expr: gig:unpaid_time:ratio1h > 0.75
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -31,7 +31,7 @@ def authority_sections(figures: Authority, evidence: Evidence, w: Words) -> list
     """Return a section for each point of article 17(1)."""
     terms: list[Block] = [
         w.text(N_("The program applies these rules, as it explains them to couriers:")),
-        Bullets(short_notice(evidence.policy, w.market, is_mixed=evidence.is_mixed)),
+        Bullets(short_notice(evidence.policy, w.market, is_mixed=evidence.is_mixed, today=evidence.last_day)),
         w.blank(N_("The general terms and conditions of the contracts, or where they are attached.")),
     ]
     intermediaries = w.blank(N_("The intermediaries with which the platform has a contract."))

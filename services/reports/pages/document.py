@@ -97,7 +97,7 @@ def _warnings(report: Report, w: Words) -> Iterator[Block]:
     if evidence.is_simulated:
         yield Alert(w.gettext(_SIMULATED))
     yield Alert(w.gettext(_DRAFT))
-    yield from (Alert(w.gettext(message)) for message in shortfalls(evidence.policy))
+    yield from (Alert(w.gettext(message)) for message in shortfalls(evidence.policy, evidence.last_day))
     if (request.since or first) < first or (request.until or last) > last:
         message = N_("The log covers only a part of the requested period: {first} to {last}.")
         yield Alert(w.gettext(message, first=w.date(first), last=w.date(last)))

@@ -15,8 +15,8 @@ from dispatcher.explain.notice import (
     standing_rule_sentences,
 )
 from dispatcher.languages import N_, quantities
+from dispatcher.money.terms import weights_of
 from dispatcher.policy.document import difference, parameters, summary
-from dispatcher.policy.terms import weights_of
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.terms import COST_TERMS, Weights
@@ -110,7 +110,10 @@ def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Secti
             N_("What the system decides (article 9(1)(b))"),
             [w.text(N_("Without a human, it decides:")), Bullets(automated)],
         ),
-        (N_("Parameters and their importance (article 9(1)(b)(iii))"), [*_parameters(figures, policy, w)]),
+        (
+            N_("Parameters and their importance (article 9(1)(b)(iii))"),
+            [*_parameters(figures, policy, evidence.last_day, w)],
+        ),
         (N_("More about pay (article 9(1)(b)(iii))"), [*_pay(figures, evidence, w)]),
         (N_("Grounds for restricting an account or holding pay (article 9(1)(b)(iv))"), [*_grounds(policy, w)]),
         (N_("Your contact person (article 11(1))"), [_contact(policy, w)]),
@@ -120,7 +123,7 @@ def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Secti
 
 
 def _in_short(figures: Notice, evidence: Evidence, w: Words) -> Iterator[Block]:
-    yield Bullets(short_notice(evidence.policy, w.market, is_mixed=evidence.is_mixed))
+    yield Bullets(short_notice(evidence.policy, w.market, is_mixed=evidence.is_mixed, today=evidence.last_day))
     if main := [w.market.gettext(COST_TERMS[term.name].words) for term in figures.terms[:_MAIN_TERMS] if term.share]:
         yield w.text(
             N_("In real offers, these parameters mattered most, in this order: {terms}."), terms=", ".join(main)
@@ -151,15 +154,17 @@ def _monitoring(w: Words) -> Iterator[Block]:
     yield w.blank(N_("Other recipients of the data, such as service providers, and monitoring by other systems."))
 
 
-def _parameters(figures: Notice, policy: policy_pb.Policy, w: Words) -> Iterator[Block]:
+def _parameters(figures: Notice, policy: policy_pb.Policy, day: str, w: Words) -> Iterator[Block]:
     if figures.terms:
         yield w.text(_MEASURED, compared=w.number(figures.compared))
         head = (N_("Parameter"), N_("Weight in rounds"), N_("Measured importance"), N_("Decisive in"))
-        yield TableBlock("", [*map(w.gettext, head)], [_term(term, weights_of(policy), w) for term in figures.terms])
+        yield TableBlock(
+            "", [*map(w.gettext, head)], [_term(term, weights_of(policy, day), w) for term in figures.terms]
+        )
         yield w.text(_PASSED_OVER, share=w.percent(figures.cheapest_passed_over / figures.compared))
     else:
         yield w.text(_NOT_MEASURED)
-    if costs := cost_sentences(policy, w.market):
+    if costs := cost_sentences(policy, w.market, day):
         yield Bullets(costs)
     yield from w.shares(N_("Why couriers were left out before the comparison"), FILTERS, figures.filters)
     yield from (w.text(N_("These rules also apply to offers:")), Bullets(offer_sentences(policy, w.market)))

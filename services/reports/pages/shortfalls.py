@@ -1,15 +1,16 @@
-"""Find where a policy falls short of Directive (EU) 2024/2831, as far as its parameters show."""
+"""Find where a policy falls short of Directive (EU) 2024/2831 or of its pay floors, as far as its parameters show."""
 
 from __future__ import annotations
 
-from dispatcher.core.times import SECOND, span
+from dispatcher.core.times import HOUR_US, SECOND, span
 from dispatcher.languages import N_
+from dispatcher.money import floors
 from dispatcher.policy.defaults import REPLY_WITHIN_S
 from gig.v1 import policy_pb2 as policy_pb
 
 
-def shortfalls(policy: policy_pb.Policy) -> list[str]:
-    """Return an untranslated warning for each shortfall, with the article and the parameter."""
+def shortfalls(policy: policy_pb.Policy, day: str) -> list[str]:
+    """Return an untranslated warning for each shortfall on a day (ISO 8601), with the parameter."""
     checks = (
         (
             bool(policy.matching.matcher),
@@ -44,6 +45,24 @@ def shortfalls(policy: policy_pb.Policy) -> list[str]:
             N_(
                 "Article 11(3) requires compensation if a decision cannot be corrected, but reviewers can award none. "
                 "The operator should set reviews.compensation_limit_minor_units."
+            ),
+        ),
+        (
+            any("" < rate.last_day < day for floor in policy.floors for rate in floors.rates_on(floor, day).values()),
+            N_(
+                "The rates of a pay floor are past their last known day, so the law may require more. "
+                "The operator should add the present rates to floors."
+            ),
+        ),
+        (
+            any(
+                0 < policy.employment.hourly_wage < floors.terms_on(floor, day).due(HOUR_US, 0)
+                for floor in policy.floors
+                if floor.counts in floors.TIME_ONLINE
+            ),
+            N_(
+                "The hourly wage is below the pay floor for time online, and wages get no top-up. "
+                "The operator should check employment.hourly_wage."
             ),
         ),
     )

@@ -235,12 +235,17 @@ def test_a_job_from_an_operator_does_not_lead_back_to_an_old_position() -> None:
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
 
 
-def test_the_drive_to_a_cancelled_job_counts_up_to_the_position_of_the_phone() -> None:
+@pytest.mark.parametrize("next_pickup", [None, EAST, WEST])
+def test_the_drive_to_a_cancelled_job_counts_up_to_the_position_of_the_phone(next_pickup) -> None:
     driving = Driving(WEST)
     driving.take("job", EAST, FAR_EAST)
     driving.drive(EAST, 0.5)
     phones = SimpleNamespace(seen=lambda _: SeenAt(*driving.at, driving.bench.now))
     driving.bench.do(Command(CancelJobRequest(job_id="job", client_id="ann"), live=phones))
+    if next_pickup:
+        driving.bench.place("next", pickup=next_pickup, dropoff=FAR_EAST)
+        assign(driving.bench, "next", mode=AGREED)
+        assert driving.bench.job("next").pickup_distance_metres == pytest.approx(driving.metres, abs=5)
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
     assert Market.replay(driving.bench.log).snapshot() == driving.bench.market.snapshot()
 

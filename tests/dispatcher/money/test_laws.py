@@ -17,6 +17,7 @@ from dispatcher.explain.guarantees import guarantees
 from dispatcher.log.conversion import convert
 from dispatcher.market import Market
 from dispatcher.money import floors
+from dispatcher.money.terms import pays_driving
 from dispatcher.policy.statutes import statutes
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.floors import with_fixed_rates
@@ -110,3 +111,17 @@ def test_a_floor_that_a_market_cannot_settle_is_refused(changes: dict[str, Any],
     with pytest.raises(PolicyError) as refused:
         policy.changed(policy.load("plain"), changes)
     assert [name for name, _ in refused.value.violations] == [field]
+
+
+def test_a_floor_covers_driving_only_on_its_days_and_the_notice_states_its_end() -> None:
+    rates = [{"first_day": "2026-01-01", "per_hour": 1000}, {"first_day": "2027-01-01", "per_hour": 0}]
+    chosen = policy.changed(policy.load("plain"), {"floors": [MONTHLY | {"rates": rates}]})
+    assert [pays_driving(chosen, f"{year}-01-01") for year in (2025, 2026, 2027)] == [False, True, False]
+    _, end = guarantees(chosen, today="2026-12-29")
+    assert "2027" in end
+    assert "$0.00" in end
+    assert not list(guarantees(chosen, today="2027-01-01"))
+
+
+def test_a_floor_for_deliveries_does_not_cover_the_driving_of_a_market_with_rides() -> None:
+    assert not pays_driving(policy.changed(policy.load("plain"), {"statute": "seattle"}), "2025-01-01")

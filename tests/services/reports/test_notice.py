@@ -18,6 +18,7 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.documents.parts import Alert, Block, TableBlock
 from services.reports.pages.document import document_of
+from services.reports.pages.shortfalls import shortfalls
 from services.reports.report import Report
 from services.reports.request import Kind
 from tests.services.reports.markets import report
@@ -123,3 +124,16 @@ def test_a_draft_names_the_one_parameter_that_falls_short_of_the_directive(kind:
     blocks = blocks_of(report(Bench(policy.changed(sound, change)).log, kind))
     (warning,) = (block.text for block in blocks if isinstance(block, Alert) and block.text.startswith("Article"))
     assert change.partition(" =")[0] in warning
+
+
+@pytest.mark.parametrize(
+    ("text", "day", "words", "warns"),
+    [
+        ('extends = "nyc-tlc"', "2025-02-28", "last known day", False),
+        ('extends = "nyc-tlc"', "2025-03-01", "last known day", True),
+        ('extends = "city"\nemployment.hourly_wage = 1650', "2026-01-01", "hourly_wage", False),
+        ('extends = "city"\nemployment.hourly_wage = 1649', "2026-01-01", "hourly_wage", True),
+    ],
+)
+def test_a_draft_warns_where_pay_can_be_below_a_floor(text: str, day: str, words: str, warns: bool) -> None:
+    assert any(words in one for one in shortfalls(policy.parse(text, "mine.toml"), day)) == warns

@@ -70,8 +70,8 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
     ),
     "UnpaidTimeHigh": (
         150,
+        [f"gig_unpaid_time_seconds_total{{{M}}} 0+80x300", f"gig_courier_time_seconds_total{{{M}}} 0+100x300"],
         [f"gig_unpaid_time_seconds_total{{{M}}} 0+70x300", f"gig_courier_time_seconds_total{{{M}}} 0+100x300"],
-        [f"gig_unpaid_time_seconds_total{{{M}}} 0+50x300", f"gig_courier_time_seconds_total{{{M}}} 0+100x300"],
     ),
     "DecliningPunished": (
         90,

@@ -263,7 +263,8 @@ def _trips(work: ComparedWork, floor: policy_pb.PayFloor, terms_at: TermsAt, not
     for index, trip in enumerate(work.trips):
         if trip.outcome is Outcome.COMPLETED and covers(floor, trip) and (terms := terms_at(start_of(trip), trip.city)):
             start, end = _span_of(trip, floor)
-            metres = _metres_of(replace(trip, metres=trip.priced_metres or trip.metres), terms, notes, needs_times=True)
+            priced = replace(trip, metres=trip.priced_metres, to_pickup_metres=trip.priced_pickup_metres)
+            metres = _metres_of(trip if trip.priced_metres is None else priced, terms, notes, needs_times=True)
             yield Claim(Floor.TRIP, start, end, {terms: Work([(start, end)], [(end, metres)])}, index)
 
 
@@ -300,7 +301,11 @@ def _pay_periods(
     for trip in trips:
         if found := terms_at(start_of(trip), trip.city):
             metres = _metres_of(trip, found, notes, needs_times=not timed)
-            work_at(end_of(trip), found).distances.append((end_of(trip), metres))
+            # As in a market, the drive to the pickup counts when it ends.
+            if empty := (trip.to_pickup_metres or 0) if floor.counts == floors.ENGAGED else 0:
+                at_us = trip.arrive_us or trip.pickup_us or end_of(trip)
+                work_at(at_us, found).distances.append((at_us, empty))
+            work_at(end_of(trip), found).distances.append((end_of(trip), metres - empty))
     if any(rate.per_mile_thousandths or rate.per_km_thousandths for rate in floor.rates):
         notes[Note.TRIPS_OVERLAP] = _sharing(trips)
     yield from claims.values()

@@ -187,7 +187,7 @@ class History:
     def __init__(self, replay: Replay, position_decimals: int) -> None:
         self._replay, self._decimals = replay, position_decimals
         self._records = WorkRecords(PLATFORM)
-        self._state, self._since_us = State.OFFLINE, 0
+        self._state, self._since_us, self._settled_us = State.OFFLINE, 0, 0
         self._open: dict[str, Trip] = {}
         self._offers: defaultdict[int, Counter[int]] = defaultdict(Counter)
         self._lockouts = Lockouts()
@@ -206,8 +206,8 @@ class History:
                 self._enter(State.OFFLINE if courier.on_break else STATES[courier.phase], courier.moved_us)
             else:
                 self._enter(State.OFFLINE, max(at_us, courier.moved_us))
-            if kind == "period_settled":  # the top-up is for the work before it
-                at_us = courier.moved_us
+            if kind == "period_settled":  # the top-up is for the work since the last one
+                at_us, self._settled_us = max(courier.moved_us, self._settled_us), now_us
         self._add_leg(getattr(body, "job_id", ""))
         self._add_step(kind, body, at_us)
         if hasattr(body, "postings"):
@@ -302,6 +302,7 @@ class History:
             outcome=Outcome.COMPLETED,
             dropoff_us=at_us,
             priced_metres=job.trip_distance_metres,
+            priced_pickup_metres=job.pickup_distance_metres,
             pickup=self._position(job.stops[0].place.position),
             dropoff=self._position(job.stops[-1].place.position),
         )

@@ -83,7 +83,8 @@ def test_each_engaged_minute_counts_once_and_no_trip_loses_its_miles(rides: list
         records.trips.append(Trip(Outcome.COMPLETED, False, request_us, None, None, pickup_us, dropoff_us, 100, length))
         minutes.update(range(request, dropoff))
         aboard += range(pickup, dropoff)
-        metres[dropoff >= 0] += 100 + length
+        metres[pickup >= 0] += 100
+        metres[dropoff >= 0] += length
     check = check_pay(records, PROP22)
     expected = [(60 * sum((one >= 0) == later for one in minutes), metres[later]) for later in (False, True)]
     assert [(line.seconds, line.metres) for line in check.lines] == [one for one in expected if any(one)]

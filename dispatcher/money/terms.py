@@ -6,6 +6,7 @@ from dataclasses import fields
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND
+from dispatcher.money.floors import TRIP, terms_on
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.terms import Weights
@@ -13,9 +14,9 @@ from matching.terms import Weights
 # --- Costs
 
 
-def weights_of(policy: policy_pb.Policy) -> Weights:
-    """Return the weights that rounds use under a policy."""
-    return applied_weights(policy.matching.weights, pays_driving(policy))
+def weights_of(policy: policy_pb.Policy, day: str = "") -> Weights:
+    """Return the weights that rounds use under a policy on a day (ISO 8601), or else with its last rates."""
+    return applied_weights(policy.matching.weights, pays_driving(policy, day or "9999-12-31"))
 
 
 def applied_weights(stated: policy_pb.CostWeights, is_driving_paid: bool) -> Weights:
@@ -26,14 +27,14 @@ def applied_weights(stated: policy_pb.CostWeights, is_driving_paid: bool) -> Wei
     return Weights(**weights)
 
 
-def pays_driving(policy: policy_pb.Policy) -> bool:
-    """Return whether a pay floor covers the time of the drive to a pickup."""
-    return any(
-        rate.per_hour or rate.per_minute_thousandths
+def pays_driving(policy: policy_pb.Policy, day: str) -> bool:
+    """Return whether pay floors cover the time of the drive to a pickup on a day (ISO 8601), for all kinds of jobs."""
+    covered = {
+        floor.kind
         for floor in policy.floors
-        if floor.counts != policy_pb.COUNTED_WORK_TRIP
-        for rate in floor.rates
-    )
+        if floor.counts != TRIP and ((terms := terms_on(floor, day)).per_hour or terms.per_minute_thousandths)
+    }
+    return types_pb.JOB_KIND_UNSPECIFIED in covered or all(tariff.kind in covered for tariff in policy.pays)
 
 
 # --- Waiting for goods
