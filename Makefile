@@ -110,6 +110,8 @@ check: setup $(VENV)/.biome
 	$(VENV)/bin/mypy
 	$(VENV)/bin/lint-imports --no-cache
 	$(VENV)/bin/buf lint gen/gig/v1/contract.binpb --path gig
+	$(VENV)/bin/buf breaking gen/gig/v1/contract.binpb --path gig --against .ci/released-contract.binpb.gz
+	$(VENV)/bin/python -m tests.effort
 
 # Known vulnerabilities of what is locked, where an index of them can be reached.
 audit:
