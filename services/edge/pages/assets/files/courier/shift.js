@@ -5,6 +5,7 @@ import { ask, loadMarket, marketInAddress, RETRY_MS, showConnection, stream } fr
 import { epoch, localDate, seconds, useTimeZone } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+import { jobNumber, loadNumbers } from "/assets/shared/names.js";
 import { isOpen, labelHandovers, latestAttempt, missedStops, PICKUP, RETURN, stopOf } from "/assets/shared/stops.js";
 import { workedSeconds } from "/assets/shared/timesheet.js";
 import { witness } from "/assets/shared/witness.js";
@@ -134,7 +135,7 @@ const explained = (decisionId) =>
     () => undefined,
   );
 
-async function showNotice({ text, decisionId, device, waitingReportJobId: job }) {
+async function showNotice({ text, decisionId, device, waitingReportJobId: jobId }) {
   if (device?.trouble === "DEVICE_TROUBLE_OTHER_PHONE")
     notify(gettext("Another phone was connected for you. If it is not yours, call an operator."), "warn");
   if (device) return; // GetCourier says whether the position is too old
@@ -142,7 +143,9 @@ async function showNotice({ text, decisionId, device, waitingReportJobId: job })
   const decision = decisionId ? await explained(decisionId) : undefined;
   // The card of an assignment already says who chose the courier.
   if (isHourly() && decision?.intervention?.mode === "ASSIGNMENT_MODE_OFFER") return;
-  const plain = job
+  if (jobId) await loadNumbers([jobId], ask);
+  const job = jobNumber(jobId);
+  const plain = jobId
     ? gettext("Your report about job {job} waits for the desk, because the job had changed or left you.", { job })
     : text;
   const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
