@@ -11,7 +11,7 @@ from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import amount
 from dispatcher.money import floors
 from dispatcher.money.tariffs import BASIS_POINTS
-from dispatcher.money.wages import LONG_SHIFT_US
+from dispatcher.money.terms import LONG_SHIFT_US
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import fields
 
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.money.floors import TRIP, terms_on
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -36,6 +36,11 @@ def pays_driving(policy: policy_pb.Policy, day: str) -> bool:
     }
     return types_pb.JOB_KIND_UNSPECIFIED in covered or all(tariff.kind in covered for tariff in policy.pays)
 
+
+# --- Shifts by the hour
+
+# After this time, the courier has probably forgotten to go offline. The market ends the shift, and marks it.
+LONG_SHIFT_US = 12 * HOUR_US
 
 # --- Waiting for goods
 

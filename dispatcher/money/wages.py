@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from dispatcher.core.reasons import Value, money_value, reason
-from dispatcher.core.times import HOUR_US
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import rounded
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.months_pb2 import Shift
-
-# After this time, the courier has probably forgotten to go offline. The market ends the shift, and marks it.
-LONG_SHIFT_US = 12 * HOUR_US
 
 
 def shift_of(start_s: int, end_s: int, breaks_s: int, hourly_wage: int) -> Shift:

@@ -11,6 +11,7 @@ from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger, wages
+from dispatcher.money.terms import LONG_SHIFT_US
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -111,7 +112,7 @@ def _end_hourly_shift(
     """Draft the end of a shift with its row of the timesheet. A break that has not ended is the end of the work."""
     start_s, end_s = courier.online_time.seconds, courier.break_start_time.seconds or now_us // SECOND
     shift = wages.shift_of(start_s, max(start_s, end_s), courier.breaks.seconds, courier.hourly_wage)
-    shift.needs_check = now_us - micros(courier.online_time) >= wages.LONG_SHIFT_US
+    shift.needs_check = now_us - micros(courier.online_time) >= LONG_SHIFT_US
     postings = wages.postings_of(shift, courier.courier_id, state.policy.currency_code)
     event = drafts.add(
         courier_offline=events_pb.CourierOffline(

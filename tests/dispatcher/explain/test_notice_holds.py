@@ -12,7 +12,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.explain.notice import short_notice
 from dispatcher.explain.wording import CATALOGUE
-from dispatcher.market import PositionDelta
+from dispatcher.market import PositionDelta, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.terms import COST_TERMS
@@ -76,7 +76,7 @@ def test_explanations_call_each_term_as_the_notice_does(code: str) -> None:
     bench.online("far", north(900))
     bench.now += 60 * SECOND
     bench.place()
-    event, chosen = next_offer(bench), bench.market.state.policy
+    event, chosen = next_offer(bench), queries.policy(bench.market)
     decisions = [explain(event, key.decision_id, key.person_id, chosen, language) for key in decisions_of(event)]
     labels = [(one.person_id, term.label) for one in decisions for term in one.term_labels]
     assert sorted(person for person, _ in labels) == ["far", "far", "near", "near"]

@@ -264,7 +264,7 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     await visit.choose("Stop", "major 5 aldosa", "Carrer Major 5")
     await expect(page.locator(".price strong")).to_be_visible()
     await page.get_by_role("button", name="Place the order").dblclick()
-    await expect(page.get_by_role("dialog")).to_contain_text("is placed")
+    await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ is placed"))
     (profile,) = (await visit.operator.call(ListProfilesRequest(role="client", text="nuria"))).profiles
     (job,) = await visit.jobs(profile.person_id)
     assert (profile.phone, job.entered_by) == ("123 456", "ola")

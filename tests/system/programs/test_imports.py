@@ -82,12 +82,14 @@ CALLS = {
     "job list": (),
     "courier list": (),
     "month show": (),
+    "webhooks list": (),
     "invite courier bo": (),
     "policy show": ("protovalidate",),
     "call OversightService/GetPolicy": ("protovalidate",),
 }
 OF_THE_SERVER = (
-    *("dispatcher.market.engine", "dispatcher.market.state", "dispatcher.measures", "dispatcher.log", "matching"),
+    *("dispatcher.market.engine", "dispatcher.market.state", "dispatcher.measures", "dispatcher.log"),
+    *("matching.problem", "matching.filters", "matching.edges", "matching.solve"),
     *("services.worker", "services.edge", "jwt", "cryptography"),
 )
 
