@@ -36,15 +36,15 @@ def short_notice(
 
 
 def changed_sentences(
-    before: pb.Policy, after: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False
+    before: pb.Policy, after: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False, today: str = ""
 ) -> tuple[list[str], list[str]]:
     """Return the sentences of the short and the full notice that no longer hold, and those that are new."""
     old, new = (
         [
             sentence
             for topic in (
-                *_topics(one, language, is_mixed),
-                cost_sentences(one, language),
+                *_topics(one, language, is_mixed, today),
+                cost_sentences(one, language, today),
                 offer_sentences(one, language),
                 pay_sentences(one, language, is_mixed=is_mixed),
             )

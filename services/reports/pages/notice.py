@@ -15,6 +15,7 @@ from dispatcher.explain.notice import (
     standing_rule_sentences,
 )
 from dispatcher.languages import N_, quantities
+from dispatcher.money.floors import rates_on
 from dispatcher.money.terms import weights_of
 from dispatcher.policy.document import difference, parameters, summary
 from gig.v1 import policy_pb2 as policy_pb
@@ -117,7 +118,7 @@ def notice_sections(figures: Notice, evidence: Evidence, w: Words) -> list[Secti
         (N_("More about pay (article 9(1)(b)(iii))"), [*_pay(figures, evidence, w)]),
         (N_("Grounds for restricting an account or holding pay (article 9(1)(b)(iv))"), [*_grounds(policy, w)]),
         (N_("Your contact person (article 11(1))"), [_contact(policy, w)]),
-        (N_("All parameters"), [w.text(_ALL_PARAMETERS), _all_parameters(policy, w)]),
+        (N_("All parameters"), [w.text(_ALL_PARAMETERS), _all_parameters(evidence, w)]),
     ]
     return [Section(w.gettext(title), blocks) for title, blocks in sections if blocks]
 
@@ -135,11 +136,19 @@ def _announced(evidence: Evidence, w: Words) -> Iterator[Block]:
         return
     time = w.language.moment(moment(evidence, micros(evidence.announced.effective_time)))
     yield w.text(N_("A new policy takes effect on {time}."), time=time)
-    old, new = changed_sentences(evidence.policy, evidence.announced.policy, w.market, is_mixed=evidence.is_mixed)
+    old, new = changed_sentences(
+        evidence.policy, evidence.announced.policy, w.market, is_mixed=evidence.is_mixed, today=evidence.last_day
+    )
     for heading, sentences in ((N_("This no longer applies then:"), old), (N_("This applies from then on:"), new)):
         if sentences:
             yield from (w.text(heading), Bullets(sentences))
-    if changes := difference(evidence.policy, evidence.announced.policy):
+    past = _past_rates(evidence.policy, evidence), _past_rates(evidence.announced.policy, evidence)
+    changes = [
+        (path, now, then, meaning)
+        for path, now, then, meaning in difference(evidence.policy, evidence.announced.policy)
+        if (now and not path.startswith(past[0])) or (then and not path.startswith(past[1]))
+    ]
+    if changes:
         head = (N_("Parameter"), N_("Present value"), N_("New value"), N_("Meaning"))
         rows = [
             [path, now or UNKNOWN, then or UNKNOWN, w.gettext(summary(meaning))] for path, now, then, meaning in changes
@@ -192,9 +201,23 @@ def _pay(figures: Notice, evidence: Evidence, w: Words) -> Iterator[Block]:
     yield from w.pay_chart(figures.pay)
 
 
-def _all_parameters(policy: policy_pb.Policy, w: Words) -> Block:
+def _past_rates(policy: policy_pb.Policy, evidence: Evidence) -> tuple[str, ...]:
+    """Return the paths of the floors' rates that are older than all those in force at the end of the period."""
+    paths: list[str] = []
+    for place, floor in enumerate(policy.floors):
+        oldest = min((rate.first_day for rate in rates_on(floor, evidence.last_day).values()), default="")
+        paths += [f"floors[{place}].rates[{row}]" for row, rate in enumerate(floor.rates) if rate.first_day < oldest]
+    return tuple(paths)
+
+
+def _all_parameters(evidence: Evidence, w: Words) -> Block:
+    past = _past_rates(evidence.policy, evidence)
     head = (N_("Parameter"), N_("Value"), N_("Meaning"))
-    rows = [(row.path, row.value, w.gettext(summary(row.meaning))) for row in parameters(policy)]
+    rows = [
+        (row.path, row.value, w.gettext(summary(row.meaning)))
+        for row in parameters(evidence.policy)
+        if not row.path.startswith(past)
+    ]
     return TableBlock("", [*map(w.gettext, head)], rows, (0, 1, 2))
 
 

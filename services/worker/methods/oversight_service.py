@@ -74,7 +74,7 @@ class OversightService:
             before, after = (
                 queries.policy_for(self._served.market, call.caller.person_id, one) for one in (present, coming)
             )
-            ending, new = changed_sentences(before, after, language)
+            ending, new = changed_sentences(before, after, language, today=today)
             rows = await asyncio.to_thread(_differences, present, coming)
             response.announced_change.CopyFrom(
                 pb.PolicyChange(ending_sentences=ending, new_sentences=new, differences=rows)

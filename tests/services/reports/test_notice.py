@@ -137,3 +137,17 @@ def test_a_draft_names_the_one_parameter_that_falls_short_of_the_directive(kind:
 )
 def test_a_draft_warns_where_pay_can_be_below_a_floor(text: str, day: str, words: str, warns: bool) -> None:
     assert any(words in one for one in shortfalls(policy.parse(text, "mine.toml"), day)) == warns
+
+
+@pytest.mark.parametrize(("kind", "is_announced"), [(Kind.NOTICE, False), (Kind.NOTICE, True), (Kind.AUTHORITY, False)])
+def test_a_document_has_the_present_and_coming_rates_of_a_floor_and_no_past_one(kind: Kind, is_announced: bool) -> None:
+    chosen = copied(policy.load("nyc-tlc"))
+    del chosen.floors[0].rates[:]
+    for year, rate in ((2001, 111_100), (2002, 222_200), (2099, 333_300)):
+        chosen.floors[0].rates.add(first_day=f"{year}-01-01", per_mile_thousandths=rate)
+    bench = Bench(policy.changed(policy.load("plain"), f'time_zone = "{chosen.time_zone}"') if is_announced else chosen)
+    if is_announced:
+        soon = timestamp(bench.now + SECOND)
+        bench.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=soon)))
+    text = str(blocks_of(report(bench.log, kind)))
+    assert [rate in text for rate in ("$1.111", "$2.222", "$3.333")] == [False, True, True]

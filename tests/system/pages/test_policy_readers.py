@@ -171,3 +171,14 @@ async def test_a_representative_reads_all_measures_of_a_busy_market_and_no_name(
     assert await fits_a_phone(page)
     await check_accessible(page)
     assert seen.faults == []
+
+
+async def test_each_table_of_the_full_notice_fits_a_phone(desk: Desk, screen: Page) -> None:
+    await screen.goto(f"{desk.url}/measures#token={desk.process.wallet.token(REPRESENTATIVE, 'rita')}")
+    await screen.get_by_label("Format").select_option("HTML")
+    async with screen.expect_download() as started:
+        await screen.get_by_role("button", name="Download").click()
+    async with await screen.context.browser.new_page(viewport={"width": 360, "height": 800}) as page:
+        await page.set_content((await (await started.value).path()).read_text("utf-8"))
+        beyond = await page.locator(".scroll").evaluate_all("all => all.map(one => one.scrollWidth - one.clientWidth)")
+    assert set(beyond) == {0}
