@@ -232,11 +232,11 @@ class InvitePerson:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CreateKey:
-    """Make the key of a courier's tracker or of a client's program. ``wall_us``: wall-clock time in microseconds."""
+    """Make the key of a courier's tracker or of a program. ``wall_us``: wall-clock time in microseconds."""
 
     person_id: str
     device_id: str
-    for_tracker: bool
+    role: str
     token_hash: bytes
     wall_us: int
 

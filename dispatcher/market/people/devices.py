@@ -114,9 +114,10 @@ def invitation_ended() -> WrongState:
 
 @decides(commands.CreateKey)
 def create_key(state: MarketState, request: commands.CreateKey, context: Context) -> str:
-    """Add a client's key, or replace the key of a courier's tracker."""
+    """Add a program's key, or replace the key of a courier's tracker."""
     person_id, wall_time = request.person_id, timestamp(request.wall_us)
-    kind = access_pb.DEVICE_KIND_TRACKER_KEY if request.for_tracker else access_pb.DEVICE_KIND_CLIENT_KEY
+    for_tracker = request.role == "courier"
+    kind = access_pb.DEVICE_KIND_TRACKER_KEY if for_tracker else access_pb.DEVICE_KIND_CLIENT_KEY
     earlier = [one.device_id for one in devices_of(state, person_id, request.wall_us) if one.kind == kind]
     if len(earlier) >= MAX_CLIENT_KEYS:
         raise WrongState("TOO_MANY_KEYS", f"you have {MAX_CLIENT_KEYS} keys: revoke one of them first")
@@ -124,11 +125,11 @@ def create_key(state: MarketState, request: commands.CreateKey, context: Context
         device_id=request.device_id,
         person_id=person_id,
         kind=kind,
-        roles=["courier" if request.for_tracker else "client"],
+        roles=[request.role],
         sign_in_time=wall_time,
     )
     context.add(key_created=events_pb.KeyCreated(device=device, token_hash=request.token_hash))
-    if request.for_tracker and earlier:
+    if for_tracker and earlier:
         context.add(signed_out=events_pb.SignedOut(person_id=person_id, device_id=earlier[0], wall_time=wall_time))
     return request.device_id
 

@@ -197,7 +197,7 @@ def _print_lines(lines: list[ProvedLine]) -> None:
 @reported()
 def witness(
     url: Annotated[str, typer.Argument(help="Address of the server's pages, such as https://gig.example.com.")],
-    token: Annotated[str, typer.Option(envvar="GIG_TOKEN", help="Your token, such as a representative's.")],
+    token: Annotated[str, typer.Option(envvar="GIG_TOKEN", help="A representative's key from /measures, or a token.")],
     file: Annotated[Path, typer.Option(help="File that keeps the newest checkpoint.")] = Path("checkpoint.json"),
     market: Annotated[str, typer.Option(help="Id of the market.", show_default="the token's only one")] = "",
 ) -> None:

@@ -39,7 +39,9 @@ Until = Annotated[int | None, typer.Option(help="Number of the last event to res
 NOT_RESTORED = """\
 The backup holds no photos, signatures, webhooks or push subscriptions. If you have saved their tables, load them now.
 Otherwise, you and your shops must set webhooks again, and couriers get no alerts until they open their page.
-Keys and devices that were revoked after the backup work again: revoke them once more."""
+Keys and devices that were revoked after the backup work again: revoke them once more.
+Devices that renewed their session after the last restored event are signed out: invite these people again.
+Couriers' pages and witnesses that saw later events warn that the past has changed. Tell them why."""
 
 
 @options.with_stored_log()

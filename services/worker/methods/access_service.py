@@ -18,7 +18,7 @@ from gig.v1 import access_service_pb2 as pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from services.calls import device_tokens
 from services.calls.call import Call
-from services.calls.caller import CLIENT, COURIER, OPERATOR, by_precedence
+from services.calls.caller import CLIENT, COURIER, OPERATOR, REPRESENTATIVE, by_precedence
 from services.worker.host import devices
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
@@ -63,15 +63,15 @@ class AccessService:
 
     async def create_key(self, call: Call[pb.CreateKeyRequest]) -> pb.CreateKeyResponse:
         request, identity, device_id = call.request, identity_of(call), random_id(self._served.market_id)
-        role, prefix = (
-            (COURIER, device_tokens.TRACKER_KEY) if request.for_tracker else (CLIENT, device_tokens.CLIENT_KEY)
-        )
+        role = COURIER if request.for_tracker else REPRESENTATIVE if request.for_witness else CLIENT
+        prefix = device_tokens.TRACKER_KEY if request.for_tracker else device_tokens.CLIENT_KEY
         if role not in call.caller.roles:
-            raise NotAllowed("NOT_YOUR_ROLE", f"only a {role} can make this key: check for_tracker", method=call.method)
+            text = f"only a {role} can make this key: check for_tracker and for_witness"
+            raise NotAllowed("NOT_YOUR_ROLE", text, method=call.method)
         creation = commands.CreateKey(
             person_id=request.person_id,
             device_id=device_id,
-            for_tracker=request.for_tracker,
+            role=role,
             token_hash=device_tokens.hash_of(self._secret(prefix, device_id)),
             wall_us=wall_us(),
         )

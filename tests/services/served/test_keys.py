@@ -38,7 +38,7 @@ from tests.support.stream import go_online
 
 CREATE, LIST, SIGN_OUT = (f"AccessService/{name}" for name in ("CreateKey", "ListDevices", "SignOut"))
 ERASE = "TransparencyService/EraseMyData"
-ROLES = {"bakery": "client", "eve": "client", "bo": "courier", "olu": "operator"}
+ROLES = {"bakery": "client", "eve": "client", "bo": "courier", "olu": "operator", "rita": "representative"}
 NEARBY = round(HERE[0] + 0.0001, 6)
 
 
@@ -233,3 +233,13 @@ async def test_a_market_that_is_away_keeps_no_other_from_signing_a_device_out() 
 
     await Devices(ask, lambda _name: None, lambda: ["lyon", "paris"]).sign_out(Caller("client", "ann"))
     assert asked == {"lyon", "paris"}
+
+
+async def test_only_a_representative_makes_the_key_of_a_witness_and_it_has_no_other_role(site: Site) -> None:
+    assert await site.call("bakery", CREATE, forWitness=True) == await site.call("rita", CREATE) == "NOT_YOUR_ROLE"
+    made = await site.call("rita", CREATE, forWitness=True)
+    assert (made["device"]["roles"], "expireTime" in made["device"]) == (["representative"], False)
+    assert await site.works(made["key"])
+    assert await site.call("rita", SIGN_OUT, personId="bo") == "NOT_YOURS"
+    await site.call("rita", SIGN_OUT, deviceId=made["device"]["deviceId"])
+    assert not await site.works(made["key"])

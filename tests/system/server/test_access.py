@@ -222,7 +222,9 @@ def request_by(role: str, path: str, person: str, known: dict[str, str]) -> Any:
     if (path, role) == ("JobService/ListJobs", "vendor"):
         return job_pb.ListJobsRequest(vendor_id=person)
     if path == "AccessService/CreateKey":
-        return access_pb.CreateKeyRequest(request_id="cross", person_id=person, for_tracker=role == "courier")
+        return access_pb.CreateKeyRequest(
+            request_id="cross", person_id=person, for_tracker=role == "courier", for_witness=role == REPRESENTATIVE
+        )
     if path == "AccessService/SignOut" and role != "operator":
         return access_pb.SignOutRequest(request_id="cross", person_id=person, device_id="x")
     return request_about(path, person, known)
@@ -281,9 +283,10 @@ def test_each_role_can_call_exactly_the_methods_that_the_contract_gives_it(answe
         assert (answer in DENIED) == denied, (role, answer)
 
 
-def test_a_representative_can_call_only_methods_about_the_whole_market(answers) -> None:
+def test_a_representative_can_call_only_methods_about_the_whole_market_and_their_own_keys(answers) -> None:
     allowed = {path for path in METHODS if set(answers[Attempt(path, REPRESENTATIVE)]) != DENIED}
     assert allowed == {
+        *(f"AccessService/{name}" for name in ("CreateKey", "ListDevices", "SignOut")),
         "LogService/GetCheckpoint",
         "OversightService/GetPolicy",
         "OversightService/GetZones",

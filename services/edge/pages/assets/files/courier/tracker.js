@@ -6,7 +6,7 @@ import { gettext } from "/assets/shared/language.js";
 export const trackerSection = (courierId) =>
   keySection({
     personId: courierId,
-    forTracker: true,
+    role: "courier",
     title: gettext("Positions with a locked phone"),
     text: gettext(
       "The free apps Traccar Client and OsmAnd can send your position in the background. The server accepts it only while you are online. A new address replaces the old one.",

@@ -1,9 +1,10 @@
 // The page of the couriers' representatives: the policy, documents and measures of the whole market. It shows no single
 // people.
 import { ask, loadMarket } from "/assets/shared/calls.js";
-import { $, choice, el, field, table } from "/assets/shared/elements.js";
+import { $, choice, copyField, el, field, table } from "/assets/shared/elements.js";
 import { epoch, exactTime, FAMILY_NAMES, measured, words } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
+import { keySection } from "/assets/shared/keys.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 import { followPolicy } from "/assets/shared/notice.js";
@@ -82,8 +83,26 @@ function documentsForm() {
   );
 }
 
-await startPage(["operator", "researcher", "representative"]);
+function witnessSection({ person_id: personId, role }) {
+  const section = keySection({
+    personId,
+    role,
+    title: gettext("Check that the past stays unchanged"),
+    text: gettext(
+      "A program on your own computer can notice if past times, amounts or decisions are changed. Its key works until it is revoked.",
+    ),
+    action: gettext("Create a key"),
+    explain: (key) => [
+      copyField(gettext("Run this command every hour"), `GIG_TOKEN=${key} gig log witness ${location.origin}`),
+    ],
+  });
+  section.classList.add("wide");
+  return section;
+}
+
+const viewer = await startPage(["operator", "researcher", "representative"]);
 $("documents").append(documentsForm());
+if (viewer.role === "representative") $("documents").after(witnessSection(viewer));
 followPolicy();
 showMeasures().catch((problem) => {
   $("measures-text").textContent = problem.message;

@@ -16,6 +16,7 @@ const example = (key) =>
 export function programSection(clientId) {
   const section = keySection({
     personId: clientId,
+    role: "client",
     title: gettext("Your own program"),
     text: gettext(
       "With a key, your web shop or till places and reads orders in your name. It works until you revoke it.",

@@ -1,10 +1,10 @@
 // What surrounds each page: the end of its bar with the menu, the viewer's sign-in, and the choice of a market.
 
 import { actAs, MARKET, marketInAddress, RETRY_MS, readResponse } from "/assets/shared/calls.js";
-import { $, button, choice, el, field, icon, iconButton } from "/assets/shared/elements.js";
+import { $, button, choice, el, field, icon, iconButton, saveFile } from "/assets/shared/elements.js";
 import { chooseLanguage, gettext, LANGUAGES, language, translatedName } from "/assets/shared/language.js";
 import { markets, nameOf } from "/assets/shared/names.js";
-import { askToSignIn, signOut, startSession } from "/assets/shared/session.js";
+import { askToSignIn, RECEIPTS, signOut, startSession } from "/assets/shared/session.js";
 
 // The pages in the menu, with the roles that use them.
 const PAGES = [
@@ -148,6 +148,15 @@ async function offerMarkets(viewer) {
   return true;
 }
 
+/** Resolve to a button that saves this device's receipts, if any. An operator or a restore can end any session. */
+async function receiptsButton() {
+  const kept = (await caches.has(RECEIPTS)) ? await (await caches.open(RECEIPTS)).matchAll() : [];
+  if (!kept.length) return null;
+  const receipts = await Promise.all(kept.map((one) => one.json()));
+  const save = () => saveFile("receipts.json", "application/json", [JSON.stringify(receipts, null, 1)]);
+  return button(gettext("Save the receipts of your pay"), save, { icon: "download" });
+}
+
 /**
  * Add the menu, sign the viewer in and choose the market. Resolves to the viewer, or never if the page is not for them.
  *
@@ -171,6 +180,7 @@ export async function startPage(roles, isOpen = () => false) {
     showNoAccess(
       gettext("Open the link of your invitation, or sign in."),
       button(gettext("Sign in"), () => askToSignIn(), { class: "primary" }),
+      await receiptsButton().catch(() => null), // the browser may forbid storage
     );
   return new Promise(() => {});
 }

@@ -5,17 +5,18 @@ import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
 /** ``action``: the text of the button that makes a key. ``explain(key)``: returns the elements that show a new key. */
-export function keySection({ personId, forTracker = false, title, text, action, explain }) {
-  const wanted = forTracker ? "DEVICE_KIND_TRACKER_KEY" : "DEVICE_KIND_CLIENT_KEY";
+export function keySection({ personId, role, title, text, action, explain }) {
+  const purpose = { forTracker: role === "courier", forWitness: role === "representative" };
+  const isWanted = ({ kind, roles }) => kind.endsWith("_KEY") && roles.includes(role);
   const list = el("ul", { class: "keys stack", hidden: true });
   const error = errorLine();
   const load = async () => {
     const { devices = [] } = await ask("AccessService/ListDevices", { personId });
-    list.replaceChildren(...devices.filter(({ kind }) => kind === wanted).map((key) => keyItem(key, load)));
+    list.replaceChildren(...devices.filter(isWanted).map((key) => keyItem(key, load)));
     list.hidden = !list.children.length;
   };
   const create = attempting(error, async () => {
-    const { key } = await ask("AccessService/CreateKey", { requestId: requestId(), personId, forTracker });
+    const { key } = await ask("AccessService/CreateKey", { requestId: requestId(), personId, ...purpose });
     const warning = el("p", { class: "notice warn" }, gettext("You see this only once. Keep it secret."));
     openDialog(title, el("div", { class: "stack" }, warning, ...explain(key)));
     await load();
