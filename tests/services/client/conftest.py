@@ -6,17 +6,17 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from dispatcher import policy
 from load_tests.load.processes.partition import Wire, wire_to
 from services.client import AsyncCourierClient, AsyncRiderClient
 from tests.support.clients import courier_client
+from tests.support.floors import with_fixed_rates
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
 
 @pytest.fixture
 async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
-    async with hand_market(pool, postgres, tmp_path, policy.load("nyc-tlc")) as served:
+    async with hand_market(pool, postgres, tmp_path, with_fixed_rates("nyc-tlc")) as served:
         yield served
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import resource
+import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager
 from dataclasses import replace
@@ -43,10 +44,12 @@ async def port_with(limits: HttpLimits) -> AsyncIterator[Callable[[str], Awaitab
         return await asyncio.Future()
 
     async def get(path: str) -> Client:
-        reader, writer = await asyncio.open_connection(*listener.sockets[0].getsockname())
+        # Send before the server accepts the connection, so that no time limit can pass before the request.
+        connected = socket.create_connection(listener.sockets[0].getsockname())
+        connected.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode() if path else b"")
+        reader, writer = await asyncio.open_connection(sock=connected)
         opened.callback(writer.close)
         if path:
-            writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
             await reader.readuntil(b"done" if path == "/short" else b"\r\n\r\n")
         return reader, writer
 
