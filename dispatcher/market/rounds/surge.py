@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
-from functools import cache, partial
+from functools import partial
 from typing import NamedTuple
 
 import numpy as np
@@ -50,12 +50,11 @@ def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> list[j
     ``state``: from ``without_offers``.
     """
     since_us = now_us - span(state.policy.surge.demand_window)
-    has_vehicle = cache(lambda needs: _has_vehicle(state, needs))
-    job_ids = {
-        job_id
-        for job_id, row in state.queue.items()
-        if not _is_too_late(state, state.jobs[job_id], now_us) and has_vehicle(_needs(row))
-    }
+    waiting: dict[_Needs, list[str]] = {}
+    for job_id, row in state.queue.items():
+        if not _is_too_late(state, state.jobs[job_id], now_us):
+            waiting.setdefault(_needs(row), []).append(job_id)
+    job_ids = {job_id for needs, alike in waiting.items() if _has_vehicle(state, needs) for job_id in alike}
     for job_id, at_us in reversed(state.queued_us.items()):
         if at_us < since_us:
             break
