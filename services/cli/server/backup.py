@@ -37,7 +37,8 @@ DeleteReplaced = Annotated[
 ]
 Until = Annotated[int | None, typer.Option(help="Number of the last event to restore.", min=2, show_default="all")]
 NOT_RESTORED = """\
-The backup holds no photos, signatures, webhooks or push subscriptions. If you have saved their tables, load them now.
+The backup holds no photos, signatures, webhooks or push subscriptions.
+If you have saved their tables, start the server, load them, and restart it.
 Otherwise, you and your shops must set webhooks again, and couriers get no alerts until they open their page.
 Keys and devices that were revoked after the backup work again: revoke them once more.
 Devices that renewed their session after the last restored event are signed out: invite these people again.
