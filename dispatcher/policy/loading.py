@@ -325,6 +325,8 @@ def _floor_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
             yield f"{path}.kind", "must be the only kind in pays, because a shift or pay period counts all jobs"
         for row, rate in enumerate(floor.rates):
             days |= {f"{path}.rates[{row}].{name}": getattr(rate, name) for name in ("first_day", "last_day")}
+            if rate.last_day and rate.last_day < rate.first_day:
+                yield f"{path}.rates[{row}].last_day", "must not be before first_day"
             if (rate.minimum and not by_job) or (is_online and (rate.per_mile_thousandths or rate.per_km_thousandths)):
                 yield f"{path}.rates[{row}]", "can have a minimum only for a job, and no distance for time online"
     yield from ((path, 'must be a day such as "2026-01-05"') for path, day in days.items() if day and not _is_day(day))

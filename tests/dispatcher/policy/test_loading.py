@@ -90,6 +90,13 @@ def test_two_rows_of_a_list_never_have_the_same_key(name: str) -> None:
         policy.checked(chosen)
 
 
+def test_a_rate_cannot_end_before_it_begins() -> None:
+    chosen = policy.load("city")
+    chosen.floors[0].rates.add(per_hour=1, first_day="2026-02-01", last_day="2026-01-31")
+    with pytest.raises(PolicyError, match=r"rates\[1\].last_day: must not be before"):
+        policy.checked(chosen)
+
+
 WEIRD = st.sampled_from(
     [
         *(date(1979, 5, 27), time(1, 2), float("nan"), float("inf"), -1, 2**63 - 1, 10**30, True, "x", "\0"),
