@@ -114,7 +114,7 @@ async def events_of(
         with progress(text) as report:
             for count, event in enumerate(read_log(source), 1):
                 if count == 1 and event.market_opened.simulated:
-                    warn(f"{source} is simulated: it comes from a replay, not from real work")
+                    warn(f"{source} is simulated: it comes from a replay or a demo, not from real work")
                 yield event
                 report(count)
         return

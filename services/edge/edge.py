@@ -161,6 +161,7 @@ class Edge:
             web_origins=settings.web_origins,
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,
+            is_simulated=settings.clock_file is not None,
             public_url=settings.public_url,
             redirects=Redirects(settings, config.tokens, self._provider) if self._provider else None,
         )

@@ -114,6 +114,7 @@ class HttpOptions:
     web_origins: tuple[str, ...]
     certificate_required: bool
     base_maps: BaseMaps
+    is_simulated: bool
     public_url: str = ""
     redirects: Redirects | None = None
 
@@ -170,7 +171,7 @@ class HttpServer:
                 web.post("/session/token", sign_in.issue_token),
                 web.post("/session/codes", sign_in.issue_code),
                 *methods.routes(backend, certificate_required=options.certificate_required),
-                *assets.routes(),
+                *assets.routes(is_simulated=options.is_simulated),
             ]
         )
         if (redirects := options.redirects) is not None:

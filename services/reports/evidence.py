@@ -96,7 +96,7 @@ class Evidence:
     people whose pay was held, who got replies to contests, and who gave opinions in reviews, by the family of these
     sums. ``names``: the operator and the contact person in the last policy on the log. They are not part of the hash.
     ``is_mixed``: whether some couriers are paid by the hour and others by the job, at the end of the period.
-    ``is_simulated``: whether a replay wrote the log.
+    ``is_simulated``: whether a replay or a demo wrote the log.
     """
 
     market_id: str

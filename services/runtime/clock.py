@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import mmap
 import time
+from pathlib import Path
 
 from dispatcher.core.times import SECOND
 
@@ -33,3 +35,22 @@ class MarketClock:
     def wall_seconds(self, market_us: int) -> float:
         """Return how many wall seconds a span of market microseconds takes."""
         return market_us / SECOND / self.speed
+
+
+class SharedClock(MarketClock):
+    """A clock that a simulation moves. All processes that open its file see the same time.
+
+    ``file``: holds the time as one 64-bit integer. ``speed``: the highest speed at which the simulation moves it.
+    """
+
+    def __init__(self, file: Path, speed: float) -> None:
+        super().__init__(speed)
+        with file.open("r+b") as opened:
+            self._time_us = memoryview(mmap.mmap(opened.fileno(), 8)).cast("q")
+
+    def now(self) -> int:
+        return self._time_us[0]
+
+    def not_before(self, time_us: int) -> None:
+        if time_us > self.now():
+            self._time_us[0] = time_us

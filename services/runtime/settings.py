@@ -338,6 +338,11 @@ class Settings(BaseSettings):
     clock_speed: float = Field(
         1.0, gt=0, le=3600, description="Speed of the market's clock. 1 is real time; demonstrations run faster."
     )
+    clock_file: Path | None = Field(
+        None,
+        description="File through which `gig demo` moves the market's clock. With it, the pages and the log of a new "
+        "market say that they are simulated.",
+    )
     roads: Annotated[Path | str | None, BeforeValidator(_path_or_url)] = Field(
         None,
         description="Roads for prices and travel times: the path of a network from `gig travel roads`, or the URL of "

@@ -27,7 +27,7 @@ from dispatcher.measures import Measures
 from geo.travel.roads.model import RoadTimes
 from gig.v1 import policy_pb2 as policy_pb
 from services.routing.router import Router, RouterConfig
-from services.runtime.clock import MarketClock
+from services.runtime.clock import MarketClock, SharedClock
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.metrics import ServiceMetrics
 from services.runtime.settings import SNAPSHOT_EVERY
@@ -349,6 +349,7 @@ class MarketHost:
         config, secret = self.config, secrets.token_bytes(SECRET_BYTES)
         now = self.clock.now()
         events = self.market.opening(config.market_id, config.policy, now, config.zones_geojson, secret=secret)
+        events[0].market_opened.simulated = isinstance(self.clock, SharedClock)
         self.served.apply_and_append(events)
 
     def _resume(self) -> None:

@@ -24,7 +24,7 @@ from services.calls.methods import METHOD_TABLE
 from services.calls.tracing import traced
 from services.calls.worker import SESSION, TRACK, Outbox
 from services.routing.router import Routers
-from services.runtime.clock import MarketClock
+from services.runtime.clock import MarketClock, SharedClock
 from services.runtime.metrics import ServiceMetrics
 from services.runtime.settings import Settings
 from services.runtime.tasks import TaskTimer
@@ -228,7 +228,8 @@ class MarketRuntime:
 
     def __init__(self, config: MarketConfig, shared: SharedParts) -> None:
         settings, metrics, dsn = shared.settings, shared.metrics, shared.dsn
-        clock = MarketClock(settings.clock_speed)
+        speed = settings.clock_speed
+        clock = SharedClock(settings.clock_file, speed) if settings.clock_file else MarketClock(speed)
         limits = AttentionLimits.of(settings)
         self._router = None if config.router is None else shared.routers.of(config.router)
         self.host = host = MarketHost(

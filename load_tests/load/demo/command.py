@@ -3,28 +3,45 @@
 from __future__ import annotations
 
 import asyncio
+import calendar
 import json
 import signal
 import socket
-from datetime import datetime
+import struct
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Annotated
+from zoneinfo import ZoneInfo
 
 import numpy as np
 import typer
 from rich.console import Console
 
+from dispatcher.core.times import SECOND
 from load_tests.load.demo.demonstration import WATCHABLE_SPEED, DemoResult, DemoSettings
 from load_tests.load.demo.screen import Screen, print_summary, summary_of
+from load_tests.load.people.clock import PacedClock
 from load_tests.load.processes.server import ServerFailed, ServerProcess, city_flags
 from load_tests.research.cities.city import City, GeneratedCity
 from load_tests.research.traces.manhattan_data import data_folder
 from services.cli import options
 from services.cli.failures import FAILED, INTERRUPTED, fail
 from services.client import CallError
+from services.runtime.clock import SharedClock
 from services.runtime.settings import Settings, resolve
 
 # --- The server
+
+CLOCK_FILE = "clock"
+
+
+def _new_clock(file: Path, city: City, speed: float) -> PacedClock:
+    """Return a clock at 18:00 of the city's last Friday, the hour of Manhattan's demand."""
+    yesterday = datetime.now(ZoneInfo(city.time_zone or "UTC")) - timedelta(days=1)
+    friday = yesterday - timedelta(days=(yesterday.weekday() - calendar.FRIDAY) % 7)
+    file.unlink(missing_ok=True)  # a demo that still runs keeps its own clock
+    file.write_bytes(struct.pack("q", int(friday.replace(hour=18, minute=0, second=0).timestamp()) * SECOND))
+    return PacedClock(SharedClock(file, speed))
 
 
 def _new_server(folder: Path, city: City, policy: str, speed: float, http_address: str) -> ServerProcess:
@@ -34,6 +51,7 @@ def _new_server(folder: Path, city: City, policy: str, speed: float, http_addres
     return ServerProcess(
         *("--market", market, "--time-zone", city.time_zone, "--http-address", http_address),
         *city_flags(city, policy, speed, folder / "zones.geojson"),
+        *("--clock-file", str(folder / CLOCK_FILE)),
         # One operator names hundreds of people at the start.
         *("--calls-per-second", "1000"),
         data_dir=folder,
@@ -46,12 +64,12 @@ def _new_server(folder: Path, city: City, policy: str, speed: float, http_addres
 # The speed and the wall-clock seconds of 90 market minutes: for scripts, and for people who look at the pages.
 QUICK, WATCHABLE = (90.0, 60.0), (WATCHABLE_SPEED, 540.0)
 
-Seconds = Annotated[float | None, typer.Option(min=1, help="Length in wall-clock seconds.", show_default="60")]
+Seconds = Annotated[float | None, typer.Option(min=1, help="Length in seconds, at full speed.", show_default="60")]
 Couriers = Annotated[int, typer.Option(min=1, max=20000, help="Number of couriers.")]
 JobsPerMinute = Annotated[float, typer.Option(min=0.1, help="Requests per market minute.")]
 Speed = Annotated[
     float | None,
-    typer.Option(min=0.1, max=600, help="Market seconds per wall-clock second.", show_default="90"),
+    typer.Option(min=0.1, max=600, help="Market seconds per wall-clock second, at most.", show_default="90"),
 ]
 Seed = Annotated[int, typer.Option(help="Random seed of the city and its people.")]
 HttpAddress = Annotated[
@@ -82,7 +100,8 @@ def demo(
     to a tracking page. At the end, or after Ctrl-C, it reports what happened to every job.
 
     In a terminal, and without --speed and --seconds, it runs at speed 10 for nine minutes, so that you can follow the
-    pages. With a preset as policy, couriers get at least 6 wall-clock seconds to answer an offer.
+    pages. If the machine cannot keep up, the clock slows down, and the demo takes longer. With a preset as policy,
+    couriers get at least 6 wall-clock seconds to answer an offer.
     """
     console = Console(stderr=as_json)
     is_watched = console.is_terminal and not (speed or seconds)
@@ -94,7 +113,7 @@ def demo(
     folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
     server = _new_server(folder, city, policy or city.policy, speed, http_address or _free_http_address())
     try:
-        result = asyncio.run(_play(screen, server))
+        result = asyncio.run(_play(screen, server, _new_clock(folder / CLOCK_FILE, city, speed)))
     except (ServerFailed, OSError) as error:
         fail(str(error), FAILED)
     except CallError as error:
@@ -110,7 +129,7 @@ def demo(
         raise typer.Exit(FAILED)
 
 
-async def _play(screen: Screen, server: ServerProcess) -> DemoResult | None:
+async def _play(screen: Screen, server: ServerProcess, clock: PacedClock) -> DemoResult | None:
     """Start the server, and run the demonstration on it. Returns None if interrupted before the start."""
     stop = asyncio.Event()
 
@@ -124,7 +143,7 @@ async def _play(screen: Screen, server: ServerProcess) -> DemoResult | None:
     with screen.console.status("Starting a server with an embedded PostgreSQL"):
         await server.start()
     try:
-        return None if stop.is_set() else await screen.play(server.target, server.wallet, stop)
+        return None if stop.is_set() else await screen.play(server.target, server.wallet, clock, stop)
     finally:
         await server.stop()
 

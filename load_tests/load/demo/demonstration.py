@@ -19,12 +19,12 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.people_service_pb2 import SetProfileRequest
 from load_tests.load.people.audit import AckLog, JobAudit, counts
+from load_tests.load.people.clock import PacedClock
 from load_tests.load.people.feedback import Feedback
 from load_tests.load.people.run_context import CourierTally, Habits, RunContext
 from load_tests.load.people.scenario import LoadScenario, Shift
 from load_tests.load.people.wallet import Wallet
 from load_tests.research.cities.city import City
-from services.runtime.tasks import wait_for
 
 # --- Pickup delays
 
@@ -63,8 +63,6 @@ class PickupDelays:
 # --- The run
 
 VIEW_EVERY_S = 0.5
-# Seconds to wait for responses to open calls at the end, and after an interruption.
-SETTLE_LIMIT_S, INTERRUPTED_LIMIT_S = 10.0, 2.0
 # Share of couriers on bicycles.
 BICYCLE_SHARE = 0.2
 # Share of couriers whose shift ends before the demonstration does.
@@ -88,8 +86,8 @@ Watcher = Callable[[oversight_pb.MarketView, float], None]
 class DemoSettings:
     """The settings of a demonstration.
 
-    ``seconds``: wall-clock length. ``governs``: whether to change the policy halfway and end some shifts early.
-    ``alone``: whether the demonstration is the market's only traffic.
+    ``seconds``: wall-clock length at full speed. ``governs``: whether to change the policy halfway and end some shifts
+    early. ``alone``: whether the demonstration is the market's only traffic.
     """
 
     seconds: float
@@ -139,13 +137,17 @@ class Demonstration:
         self._named: set[str] = set()
         self._load = LoadScenario(target, wallet, plan.couriers, has_viewers=show_link is not None)
 
-    async def run(self, stop: asyncio.Event) -> DemoResult:
-        """Run until the plan's end, or until ``stop`` is set. Raises CallError."""
+    async def run(self, stop: asyncio.Event, clock: PacedClock | None = None) -> DemoResult:
+        """Run until the plan's end, or until ``stop`` is set. Raises CallError.
+
+        ``clock``: the server's clock, if this run moves it.
+        """
         load, seed = self._load, self._plan.seed
         feedback: Feedback | None = None
         try:
             await self._name_couriers()
             await load.connect()
+            load.clock = clock or load.clock
             acks, drawn = AckLog(), np.random.default_rng([seed, 1_000_000])
             feedback = Feedback(load.channels[0], self._wallet, load.clock, drawn, acks)
             run = RunContext(
@@ -160,9 +162,11 @@ class Demonstration:
             )
             rng = np.random.default_rng(seed)
             load.begin(run, self._shifts(rng), rng, jobs_per_minute=self._plan.jobs_per_minute)
-            others = self._show(), feedback.decide_reviews(), self._change_pay(), self._show_links()
-            await load.run_until(wait_for(stop, self._plan.seconds), *others)
-            await load.stop_placing(INTERRUPTED_LIMIT_S if stop.is_set() else SETTLE_LIMIT_S)
+            others = [feedback.decide_reviews(), self._change_pay(), self._show_links()]
+            if clock is not None:
+                others.append(clock.run(load.waiting))
+            await load.run_until(self._show(stop), *others)
+            await load.stop_placing()
             return await self._result(stop, feedback)
         finally:
             if feedback is not None:
@@ -259,13 +263,13 @@ class Demonstration:
             shifts.append(Shift(f"courier-{index}", home, (plan.seed, index), vehicle, leaves_s=leaves_s))
         return shifts
 
-    async def _show(self) -> None:
-        """Pass the market to the watcher, until cancelled."""
+    async def _show(self, stop: asyncio.Event) -> None:
+        """Pass the market to the watcher, until the plan's end or until ``stop`` is set."""
         clock = self._load.clock
-        while True:
+        while (share := clock.seconds() / clock.speed / self._plan.seconds) < 1 and not stop.is_set():
             view = await self._load.view()
             clock.catch_up(view)
-            self._watch(view, clock.seconds() / clock.speed / self._plan.seconds)
+            self._watch(view, share)
             await asyncio.sleep(VIEW_EVERY_S)
 
 

@@ -22,6 +22,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.load.demo.demonstration import Delay, Demonstration, DemoResult, DemoSettings
 from load_tests.load.people.audit import LIVE_STATES, counts
+from load_tests.load.people.clock import PacedClock
 from load_tests.load.people.wallet import Wallet
 from load_tests.research.cities.city import City
 from services.cli.output import called_as
@@ -63,7 +64,7 @@ COURIER_LABELS = {
 
 def render(market: oversight_pb.MarketView, title: str, share: float) -> RenderableType:
     """Return one frame. ``share``: how much of the demonstration is over."""
-    clock = f"market time {_clock(market)}, speed ×{market.clock_speed:g}"
+    clock = f"{_clock(market)}, speed up to ×{market.clock_speed:g}"
     head = Table.grid(expand=False)
     head.add_column(width=WIDTH - len(clock) - 1, no_wrap=True)
     head.add_column(width=len(clock) + 1, justify="right")
@@ -293,13 +294,13 @@ class Screen:
     def _show_link(self, page: str, link: str) -> None:
         self.console.print(f"{page:{PAGE_WIDTH}}  [link={link}]{link}[/link]", soft_wrap=True, highlight=False)
 
-    async def play(self, target: str, wallet: Wallet, stop: asyncio.Event) -> DemoResult:
+    async def play(self, target: str, wallet: Wallet, clock: PacedClock, stop: asyncio.Event) -> DemoResult:
         """Run the demonstration until its end, or until ``stop`` is set."""
         demonstration = Demonstration(target, wallet, self._city, self._plan, self._show, self._show_link)
         with ExitStack() as live:
             if self.console.is_terminal:
                 self._live = live.enter_context(Live(console=self.console, refresh_per_second=4))
-            return await demonstration.run(stop)
+            return await demonstration.run(stop, clock)
 
     def _show(self, market: oversight_pb.MarketView, share: float) -> None:
         if self._live is not None:

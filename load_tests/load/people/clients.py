@@ -48,7 +48,8 @@ class Clients:
     ) -> None:
         self._run, self._rng, self._prefix, self._most_open = run, rng, prefix, most_open
         self._people = People(channel, run.wallet, replace(retries(CUT), on_failure=run.count_failure))
-        self._calls: set[asyncio.Task[None]] = set()
+        # Clients who wait for a response.
+        self.calls: set[asyncio.Task[None]] = set()
         # Clients who wait for a courier, and cancel their job if none comes in time.
         self._patience: set[asyncio.Task[None]] = set()
         self._settling = False
@@ -57,24 +58,24 @@ class Clients:
         """Place each job at its time, or later if too many requests are open."""
         for demand in demands:
             await self._run.clock.sleep_until(demand.at_s)
-            while self._most_open is not None and len(self._calls) >= self._most_open:
-                await asyncio.wait(self._calls, return_when=asyncio.FIRST_COMPLETED)
-            start_task(self._place(demand), self._calls)
+            while self._most_open is not None and len(self.calls) >= self._most_open:
+                await asyncio.wait(self.calls, return_when=asyncio.FIRST_COMPLETED)
+            start_task(self._place(demand), self.calls)
 
     async def until_responded(self) -> None:
         """Wait until the calls that are in progress now have ended, with all their retries."""
-        if self._calls:
-            await asyncio.wait(self._calls)
+        if self.calls:
+            await asyncio.wait(self.calls)
 
     async def settle(self, limit_s: float) -> None:
         """Stop clients from giving up, and wait until all calls have ended. Count calls without a response."""
         self._settling = True
-        for task in self._patience - self._calls:
+        for task in self._patience - self.calls:
             task.cancel()
-        if self._calls:
-            _, pending = await asyncio.wait(self._calls, timeout=limit_s)
+        if self.calls:
+            _, pending = await asyncio.wait(self.calls, timeout=limit_s)
             self._run.acks.without_response += len(pending)
-        await end_tasks(self._calls | self._patience)
+        await end_tasks(self.calls | self._patience)
 
     async def _place(self, demand: Demand) -> None:
         acks = self._run.acks
@@ -138,8 +139,8 @@ class Clients:
         """Make ``settle`` wait for the current task, which is about to call the server."""
         task = asyncio.current_task()
         assert task is not None
-        self._calls.add(task)
-        task.add_done_callback(self._calls.discard)
+        self.calls.add(task)
+        task.add_done_callback(self.calls.discard)
 
     async def _timed(self, method: str, call: Awaitable[T], due_s: float) -> T:
         """Return the response to a call, and record how long it took since the market second at which it was due."""

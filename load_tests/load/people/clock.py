@@ -4,16 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable, Hashable, Iterable
 from pathlib import Path
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, span
 from dispatcher.policy.defaults import CLIENT_LIMITS, NO_LIMIT
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from services.runtime.clock import SharedClock
 
 # The minimum wall-clock seconds that simulated people get to answer an offer, to send their next position, and to place
 # a quoted job. At the highest speed of a demonstration, ANSWER_S equals the longest time that a policy allows.
 ANSWER_S, SILENCE_S, QUOTE_S = 6.0, 15.0, 15.0
+# The most wall-clock seconds that one step of a paced clock makes up for.
+LONGEST_STEP_S = 0.25
+# A paced clock stops for a response after this many wall-clock seconds at full speed, or after this many market
+# seconds. Both are well within the time that people have for an offer or an order.
+LEAD_S, LONGEST_LEAD_S = 1.0, 120.0
 
 
 def policy_for_speed(name: str, speed: float, folder: Path) -> str:
@@ -41,6 +48,9 @@ def policy_for_speed(name: str, speed: float, folder: Path) -> str:
 
 class MarketClock:
     """A local clock of market seconds since the run began. Views of the market set it; reading it needs no call."""
+
+    # Wall-clock seconds between two changes of the time.
+    step_s = 0.0
 
     def __init__(self, view: oversight_pb.MarketView) -> None:
         self.speed = view.clock_speed
@@ -77,3 +87,37 @@ class MarketClock:
         delay = (seconds - self.seconds()) / self.speed
         if delay > 0:
             await asyncio.sleep(delay)
+
+
+class PacedClock(MarketClock):
+    """The one clock of a simulation and its server. It waits for responses, so a slow machine makes nobody late."""
+
+    step_s = 0.025
+
+    def __init__(self, shared: SharedClock) -> None:
+        self.speed, self._origin_us, self._shared = shared.speed, shared.now(), shared
+        # The market second since which each caller has waited for the server.
+        self._since_s: dict[Hashable, float] = {}
+
+    def seconds(self) -> float:
+        """Return market seconds since the run began."""
+        return (self._shared.now() - self._origin_us) / SECOND
+
+    async def sleep_until(self, seconds: float) -> None:
+        """Sleep until a moment in market seconds, however often the clock stops before it."""
+        while (left_s := seconds - self.seconds()) > 0:
+            await asyncio.sleep(max(left_s / self.speed, self.step_s))
+
+    def step(self, wall_s: float, waiting: Iterable[Hashable]) -> None:
+        """Move on after some wall-clock seconds, as far as the callers who are ``waiting`` for the server allow."""
+        now_s = self.seconds()
+        self._since_s = {caller: self._since_s.get(caller, now_s) for caller in waiting}
+        limit_s = min(self._since_s.values(), default=now_s) + min(LEAD_S * self.speed, LONGEST_LEAD_S)
+        self._shared.not_before(self.micros(min(now_s + min(wall_s, LONGEST_STEP_S) * self.speed, limit_s)))
+
+    async def run(self, waiting: Callable[[], Iterable[Hashable]]) -> None:
+        """Move the clock until cancelled."""
+        while True:
+            began = time.monotonic()
+            await asyncio.sleep(self.step_s)
+            self.step(time.monotonic() - began, waiting())

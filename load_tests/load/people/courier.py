@@ -80,6 +80,9 @@ class CourierApp:
         self._stream = CourierStream(self._connection, courier_id, self, Outbox(), run.clock.unix_s)
         self._record = StreamRecord(run, courier_id)
         self._drive = Drive(home, home, 0.0, 0.0)
+        # How many messages other than positions have had no response yet.
+        self.open_reports = 0
+        self._closed_offer_id = ""
         self._online = False
         # Whether a request to go online is waiting for the server's response.
         self._going_online = False
@@ -139,12 +142,14 @@ class CourierApp:
     def acknowledged(self, message: pb.ConnectRequest) -> None:
         """Record the acknowledgement. If the message was a request to go online, the courier is now online."""
         self._record.acknowledged(message)
+        self.open_reports -= not message.HasField("locations")
         if message.HasField("go_online"):
             self._online, self._going_online = True, False
 
     def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record the refusal. Give up a job whose step is refused, for example because the courier lacks its code."""
         self._record.refused(message, refusal)
+        self.open_reports -= not message.HasField("locations")
         self._going_online &= not message.HasField("go_online")
         progress = message.progress
         if progress.job_id in self._jobs and progress.step != pb.PROGRESS_STEP_FAILED:
@@ -155,6 +160,8 @@ class CourierApp:
         match response.WhichOneof("message"):
             case "offer":
                 self._receive_offer(response.offer)
+            case "offer_closed":
+                self._closed_offer_id = response.offer_closed.offer_id
             case "reservation_offer":
                 start_task(self._answer(response.reservation_offer.offer.offer_id), self._tasks)
             case "confirmation_request":
@@ -176,6 +183,7 @@ class CourierApp:
         """Send a message. ``due_s``: the market second at which it was due."""
         message = pb.ConnectRequest(**content)
         self._stream.send(message)
+        self.open_reports += not message.HasField("locations")
         self._record.sent(message, due_s)
 
     def _go_online(self) -> None:
@@ -202,7 +210,8 @@ class CourierApp:
         await self._run.clock.sleep_until(due)
         declined = drawn < habits.ignore_share + habits.decline_share
         answer = pb.ANSWER_DECLINE if declined else pb.ANSWER_ACCEPT
-        self._send(due, answer=pb.OfferAnswer(offer_id=offer_id, answer=answer))
+        if offer_id != self._closed_offer_id:
+            self._send(due, answer=pb.OfferAnswer(offer_id=offer_id, answer=answer))
 
     def _accept_change(self, change: job_pb.JobChange) -> None:
         answer = pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=pb.ANSWER_ACCEPT)
@@ -314,7 +323,7 @@ class CourierApp:
         self._drive = Drive(start, end, now, now + city.leg(start, end, now).seconds * self._pace)
         while (left_s := self._drive.until_s - clock.seconds()) > 0 and self._is_next(stop):
             self._plan_changed.clear()
-            await wait_for(self._plan_changed, left_s / clock.speed)
+            await wait_for(self._plan_changed, max(left_s / clock.speed, clock.step_s))
 
 
 class StreamRecord:
@@ -348,13 +357,12 @@ class StreamRecord:
 
 
 async def send_positions(apps: list[CourierApp], clock: MarketClock, every_s: float = SEND_EVERY_S) -> None:
-    """Send every courier's position once in ``every_s`` wall-clock seconds, until cancelled."""
+    """Send every courier's position once in ``every_s`` wall-clock seconds at full speed, until cancelled."""
     slices = round(20 * every_s / SEND_EVERY_S)
     while True:
         for part in range(slices):
-            began = asyncio.get_running_loop().time()
             now = clock.seconds()
             for app in apps[part::slices]:
                 app.send_position(now)
-            spent = asyncio.get_running_loop().time() - began
-            await asyncio.sleep(max(every_s / slices - spent, 0.0))
+            await asyncio.sleep(0)  # others run even if this slice has used up its time
+            await clock.sleep_until(now + every_s / slices * clock.speed)

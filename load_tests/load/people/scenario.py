@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Coroutine, Sequence
+from collections.abc import AsyncIterator, Coroutine, Hashable, Sequence
 from dataclasses import dataclass, replace
 from time import monotonic
 from typing import Any
@@ -137,6 +137,10 @@ class LoadScenario:
     def online(self) -> int:
         """The number of couriers at work."""
         return len(self._apps)
+
+    def waiting(self) -> list[Hashable]:
+        """Return the clients and couriers who wait for a response of the server."""
+        return [*self._clients.calls, *(app for app in self._apps if app.open_reports)]
 
     async def run_until(self, end: Coroutine[Any, Any, object], *others: Coroutine[Any, Any, None]) -> None:
         """Run ``end`` and the others, until ``end`` returns; then cancel the others.

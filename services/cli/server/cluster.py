@@ -137,7 +137,7 @@ def _markets_text(presence: pb.Presence) -> str:
 OF_WORKERS = (
     *("database_url", "postgres_bin", "market", "markets", "policy", "time_zone", "zones", "clock_speed", "roads"),
     *("router", "solver_processes", "matchers", "snapshot_every", "take_over", "first_operator"),
-    "allow_private_endpoints",
+    *("allow_private_endpoints", "clock_file"),
     *ATTENTION,
 )
 

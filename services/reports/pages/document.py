@@ -37,7 +37,7 @@ _PURPOSES = {
     ),
 }
 _DRAFT = N_("Draft: it becomes the operator's statement when the operator completes the dashed boxes and signs it.")
-_SIMULATED = N_("Simulated: these figures come from a replay, not from real work.")
+_SIMULATED = N_("Simulated: these figures do not come from real work.")
 _SMALL = N_("Fewer than ten people completed a job in this period. No distribution or comparison describes so few.")
 _SMALL_TOTALS = N_("Its totals may reveal the work and income of single people: treat it as confidential.")
 _SMALL_WITHHELD = N_("Totals would describe single people too. The operator can give them to an authority.")

@@ -16,6 +16,7 @@ from dispatcher.market.state.set_aside import NOTHING, SetAside
 from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
 from matching.solve.round import fall_back
+from services.runtime.clock import SharedClock
 from services.runtime.logs import redacted_traceback
 from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch.parts import DispatchParts
@@ -24,6 +25,10 @@ from services.worker.dispatch.solver_processes import SOLVER_ERRORS, SolverProce
 from services.worker.failures import Loop
 
 log = logging.getLogger(__name__)
+
+# A simulation waits for a slow solver: to replace its process in each round would slow a busy machine down further.
+# The policy's limit still sets how much work a round may do.
+SIMULATED_SOLVE_LIMIT_S = 60.0
 
 # The largest number of rounds in one batch window, if items fail in each of them.
 MAX_ROUNDS = 6
@@ -99,6 +104,8 @@ class Rounds:
         """Solve the round in the solver processes. If they fail, solve it greedily in a thread."""
         matching, solver = queries.policy(self._served.market).matching, self._solver
         limit, matcher = span(matching.solve_limit) / SECOND, matching.matcher
+        if isinstance(self._served.clock, SharedClock):
+            limit = SIMULATED_SOLVE_LIMIT_S
         try:
             if matcher:
                 solving = solver.submit_to(matcher, round_.problem, round_.name, limit)

@@ -12,7 +12,8 @@ from dispatcher import policy
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.policy.defaults import without_client_limits
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from load_tests.load.people.clock import MarketClock, policy_for_speed
+from load_tests.load.people.clock import MarketClock, PacedClock, policy_for_speed
+from services.runtime.clock import SharedClock
 from tests.support.kit import START
 
 
@@ -41,3 +42,32 @@ def test_a_fast_market_gives_people_seconds_of_real_time_and_changes_nothing_els
         one.couriers.ClearField("silence_limit")
         one.couriers.ClearField("position_limit")
     assert fast == usual
+
+
+def paced(folder: Path, speed: float) -> tuple[PacedClock, SharedClock]:
+    """Return the clock of a simulation, and that of its server."""
+    file = folder / "clock"
+    file.write_bytes(bytes(8))
+    return PacedClock(SharedClock(file, speed)), SharedClock(file, speed)
+
+
+@given(st.sampled_from([1, 10, 90, 600]), st.lists(st.tuples(st.floats(0, 60), st.sets(st.sampled_from("abc")))))
+def test_no_call_takes_long_in_market_time_however_slow_the_machine_is(tmp_path_factory, speed, steps) -> None:
+    clock, server = paced(tmp_path_factory.mktemp("clock"), speed)
+    sent_us: dict[str, int] = {}
+    for wall_s, waiting in steps:
+        sent_us = {caller: sent_us.get(caller, server.now()) for caller in waiting}
+        for _ in range(3):
+            clock.step(wall_s, waiting)
+        assert server.now() == clock.micros(clock.seconds())
+        assert all(server.now() - at_us <= min(speed, 120) * SECOND for at_us in sent_us.values())
+
+
+def test_the_clock_stops_for_a_late_response_and_then_runs_at_full_speed_without_a_jump(tmp_path: Path) -> None:
+    clock, server = paced(tmp_path, 10)
+    for _ in range(100):
+        clock.step(0.1, ["late"])
+    assert server.now() == 10 * SECOND
+    for prompt in range(100):
+        clock.step(0.1, [prompt])
+    assert server.now() == 110 * SECOND

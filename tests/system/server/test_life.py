@@ -15,6 +15,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 import typer.main
@@ -95,6 +96,7 @@ def test_a_demonstration_loses_nothing_and_prints_only_json(demo_folder) -> None
     _, result = demo_folder
     assert result["placed"] > 50
     assert result["completed"] > 0
+    assert result["unanswered"] == 0
     assert (result["lost"], result["doubled"], result["offers_doubled"]) == (0, 0, 0)
     assert result["completed_or_in_hand_share"] > 0.95
 
@@ -102,6 +104,13 @@ def test_a_demonstration_loses_nothing_and_prints_only_json(demo_folder) -> None
 def test_a_demonstration_links_to_the_three_pages(demo_folder) -> None:
     links = re.findall(r"http://([\w.]+):\d+(/[\w?]*)#\S", (demo_folder[0] / "shown.txt").read_text("utf-8"))
     assert links[:3] == [("127.0.0.1", "/"), ("localhost", "/courier?watch"), ("127.0.0.1", "/track")]
+
+
+def test_a_demonstrations_log_is_simulated_and_begins_on_a_friday_evening(exported) -> None:
+    opened, policy_set, *_ = read_log(exported[0])
+    zone = ZoneInfo(policy_set.policy_set.policy.time_zone or "UTC")
+    assert opened.market_opened.simulated
+    assert f"{opened.time.ToDatetime(zone):%A %T}" == "Friday 18:00:00"
 
 
 def test_a_demonstrations_summary_counts_each_job_once(demo_folder) -> None:

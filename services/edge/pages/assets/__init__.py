@@ -30,9 +30,10 @@ _SCRIPT = re.compile(r'<script type="module" src="/assets/([^"]+)">')
 _IMPORT = re.compile(r'^import [^"]*"/assets/([^"]+)";', re.MULTILINE)
 
 
-def routes() -> list[web.AbstractRouteDef]:
+def routes(*, is_simulated: bool = False) -> list[web.AbstractRouteDef]:
+    """Return the routes of all files. ``is_simulated``: whether each page says that it shows a simulation."""
     return [
-        *(web.get(f"/{path}", _page(folder)) for path, folder in PAGES.items()),
+        *(web.get(f"/{path}", _page(folder, is_simulated)) for path, folder in PAGES.items()),
         *(web.get(f"/assets/{name}", _packaged(name)) for name in PACKAGED),
         *translations.routes(),
         web.get(f"/{MANIFEST}", _manifest),
@@ -52,8 +53,10 @@ async def security_headers(request: web.Request, handler: Handler) -> web.Stream
     return response
 
 
-def _page(folder: str) -> Handler:
+def _page(folder: str, is_simulated: bool) -> Handler:
     text = with_preloads((HERE / "files" / folder / "page.html").read_text("utf-8-sig"), HERE / "files")
+    if is_simulated:
+        text = text.replace("<body", "<body data-simulated", 1)
 
     async def page(_request: web.Request) -> web.StreamResponse:
         return web.Response(text=text, content_type="text/html", headers={"Cache-Control": "no-cache"})

@@ -98,7 +98,8 @@ function showPresent(picture) {
   setMarketTime(picture.time);
   useTimeZone(picture.time_zone);
   $("market-name").textContent = picture.market_name || picture.market;
-  $("clock").textContent = `${clockTime(picture.time)}${picture.speed === 1 ? "" : ` (${number(picture.speed)}×)`}`;
+  const speed = `${"simulated" in document.body.dataset ? "≤" : ""}${number(picture.speed)}×`;
+  $("clock").textContent = `${clockTime(picture.time)}${picture.speed === 1 ? "" : ` (${speed})`}`;
   Object.assign(reviewCount, { textContent: number(picture.reviews), hidden: !picture.reviews });
   for (const option of document.querySelectorAll("option:is([value=surge], [value=surge_override])"))
     option.hidden = option.disabled = !picture.has_surge;

@@ -71,6 +71,8 @@ export function addMenu() {
         ),
       ),
     );
+  if ("simulated" in document.body.dataset)
+    $("connection").before(el("span", { class: "badge" }, gettext("Simulated")));
 }
 
 /** Show a sentence and what the viewer can do, in place of the page's content. */
