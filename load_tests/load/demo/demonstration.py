@@ -164,7 +164,7 @@ class Demonstration:
             load.begin(run, self._shifts(rng), rng, jobs_per_minute=self._plan.jobs_per_minute)
             others = [feedback.decide_reviews(), self._change_pay(), self._show_links()]
             if clock is not None:
-                others.append(clock.run(load.waiting))
+                others.append(clock.run(lambda: [*load.waiting(), *feedback.calls]))
             await load.run_until(self._show(stop), *others)
             await load.stop_placing()
             return await self._result(stop, feedback)

@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
+import grpc
 import numpy as np
 
 from dispatcher.core.times import timestamp
@@ -257,6 +258,7 @@ class CourierApp:
             self._run.on_completed(job, self.courier_id)
 
     def _update_plan(self, courier: pb.Courier) -> None:
+        self._online &= courier.state != pb.COURIER_STATE_OFFLINE
         self._plan = list(courier.plan)
         self._plan_changed.set()
         if self._plan and (self._driving is None or self._driving.done()):
@@ -352,6 +354,8 @@ class StreamRecord:
         sent = self._sent_at.pop(id(message), None)
         if self._run.timing is not None and sent is not None:
             self._run.timing.failed(sent[0], CODE_OF_NUMBER[refusal.status.code].name)
+        if message.HasField("locations") and CODE_OF_NUMBER[refusal.status.code] is grpc.StatusCode.FAILED_PRECONDITION:
+            return  # The shift ended while the position was under way, which no app can avoid.
         kind = KINDS.get(str(message.WhichOneof("message")), "message")
         self._run.tally.refusals[kind, without_ids(refusal.status.message)] += 1
 

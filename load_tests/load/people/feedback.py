@@ -15,7 +15,7 @@ from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from load_tests.load.people.audit import AckLog
 from load_tests.load.people.clock import MarketClock
-from load_tests.load.people.people import CUT, People, retries
+from load_tests.load.people.people import AWAY, People, retries
 from load_tests.load.people.wallet import Wallet
 from services.client import AsyncCourierClient, AsyncRiderClient, CallError, Unavailable
 from services.runtime.tasks import end_tasks, start_task
@@ -40,15 +40,17 @@ class Feedback:
     """The feedback of everyone in a run.
 
     ``acks``: the run's acknowledgement log, which names the client of each job. ``failures``: refused calls by message.
+    ``calls``: those that wait for a response.
     """
 
     def __init__(
         self, channel: grpc.aio.Channel, wallet: Wallet, clock: MarketClock, rng: np.random.Generator, acks: AckLog
     ) -> None:
-        self._people, self._acks = People(channel, wallet, retries(CUT)), acks
+        self._people, self._acks = People(channel, wallet, retries(AWAY)), acks
         self._clock, self._rng = clock, rng
         self._tasks: set[asyncio.Task[None]] = set()
         self.failures: dict[str, int] = {}
+        self.calls: set[Awaitable[object]] = set()
 
     def job_completed(self, job: job_pb.Job, courier_id: str) -> None:
         """Let the client and the courier of a completed job rate, tip and contest. Ignore jobs of earlier runs."""
@@ -135,6 +137,7 @@ class Feedback:
 
     async def _attempt(self, call: Awaitable[T], *, expected: bool = False) -> T | None:
         """Return the response, or None for a refusal. ``expected``: do not count the refusal as a failure."""
+        self.calls.add(call)
         try:
             return await call
         except CallError as error:
@@ -142,3 +145,5 @@ class Feedback:
                 text = f"{error.code.name}: {error}"
                 self.failures[text] = self.failures.get(text, 0) + 1
             return None
+        finally:
+            self.calls.remove(call)
