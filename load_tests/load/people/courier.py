@@ -21,10 +21,10 @@ from load_tests.load.people.audit import without_ids
 from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.run_context import RunContext
 from load_tests.research.cities.city import CityPoint
-from services.calls.errors import CODE_OF_NUMBER
 from services.client import CallError, Server
 from services.client.connection import Connection
 from services.client.courier_stream import CourierStream
+from services.client.errors import error_of_status
 from services.client.messages import new_request_id
 from services.client.outbox import Outbox
 from services.runtime.tasks import start_task, wait_for
@@ -41,6 +41,8 @@ KINDS = {
     "go_offline": "offline request",
 }
 SEND_EVERY_S = 1.0
+# Reasons of refusals because somebody else was first, such as a client who cancels.
+OVERTAKEN = ("OFFER_WITHDRAWN", "OFFER_TAKEN", "JOB_ENDED")
 
 
 @dataclass(slots=True)
@@ -83,7 +85,6 @@ class CourierApp:
         self._drive = Drive(home, home, 0.0, 0.0)
         # How many messages other than positions have had no response yet.
         self.open_reports = 0
-        self._closed_offer_id = ""
         self._online = False
         # Whether a request to go online is waiting for the server's response.
         self._going_online = False
@@ -161,8 +162,6 @@ class CourierApp:
         match response.WhichOneof("message"):
             case "offer":
                 self._receive_offer(response.offer)
-            case "offer_closed":
-                self._closed_offer_id = response.offer_closed.offer_id
             case "reservation_offer":
                 start_task(self._answer(response.reservation_offer.offer.offer_id), self._tasks)
             case "confirmation_request":
@@ -211,8 +210,7 @@ class CourierApp:
         await self._run.clock.sleep_until(due)
         declined = drawn < habits.ignore_share + habits.decline_share
         answer = pb.ANSWER_DECLINE if declined else pb.ANSWER_ACCEPT
-        if offer_id != self._closed_offer_id:
-            self._send(due, answer=pb.OfferAnswer(offer_id=offer_id, answer=answer))
+        self._send(due, answer=pb.OfferAnswer(offer_id=offer_id, answer=answer))
 
     def _accept_change(self, change: job_pb.JobChange) -> None:
         answer = pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=pb.ANSWER_ACCEPT)
@@ -351,11 +349,13 @@ class StreamRecord:
 
     def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record a refusal."""
+        error = error_of_status(refusal.status)
         sent = self._sent_at.pop(id(message), None)
         if self._run.timing is not None and sent is not None:
-            self._run.timing.failed(sent[0], CODE_OF_NUMBER[refusal.status.code].name)
-        if message.HasField("locations") and CODE_OF_NUMBER[refusal.status.code] is grpc.StatusCode.FAILED_PRECONDITION:
-            return  # The shift ended while the position was under way, which no app can avoid.
+            self._run.timing.failed(sent[0], error.code.name)
+        is_after_shift = message.HasField("locations") and error.code is grpc.StatusCode.FAILED_PRECONDITION
+        if is_after_shift or error.reason in OVERTAKEN:
+            return  # A message can cross the end of its offer, job or shift on any machine.
         kind = KINDS.get(str(message.WhichOneof("message")), "message")
         self._run.tally.refusals[kind, without_ids(refusal.status.message)] += 1
 

@@ -11,13 +11,16 @@ import numpy as np
 import pytest
 
 from dispatcher import policy
+from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.load.people.clock import MarketClock
-from load_tests.load.people.courier import CourierApp
+from load_tests.load.people.courier import CourierApp, StreamRecord
 from load_tests.load.people.run_context import EAGER_HABITS, RunContext
 from load_tests.research.cities.city import GeneratedCity
+from services.calls.errors import status_of
 from services.client import AsyncRiderClient, Job, Server, ride
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
@@ -84,3 +87,10 @@ async def test_a_courier_gives_up_a_job_whose_step_the_market_refuses(market, ri
     await market.round()
     await until(rider, job, lambda job: job.state == job_pb.JOB_STATE_FAILED)
     assert run.tally.refusals.total() == 1
+
+
+async def test_a_late_answer_is_a_problem_and_one_to_a_withdrawn_offer_is_not(run) -> None:
+    answer = courier_pb.ConnectRequest(answer=courier_pb.OfferAnswer())
+    for error in (WrongState("OFFER_WITHDRAWN", "withdrawn"), WrongState("OFFER_TIMED_OUT", "late")):
+        StreamRecord(run, "bo").refused(answer, courier_pb.Refusal(status=status_of(error)))
+    assert run.tally.refusals == {("offer answer", "late"): 1}
