@@ -71,7 +71,7 @@ define install
 endef
 
 $(VENV)/.demo: requirements-demo.lock requirements-data.lock $(PROJECT) | $(VENV)/bin/pip
-	@echo "Installing the server and its demonstration into $(VENV). This takes about a minute."
+	@echo "Installing the server and its demonstration into $(VENV). This takes a minute or two."
 	$(call install,requirements-demo.lock)
 	@touch $@
 
