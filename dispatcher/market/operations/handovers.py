@@ -128,8 +128,14 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
 
 
 def meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
-    """Yield the handovers of goods that a courier still has to make or to receive."""
-    left = (job_id for job_id, former_id in state.interrupted if former_id == courier_id)
+    """Yield the handovers of goods that a courier still has to make or to receive.
+
+    The courier who gives the goods no longer holds their jobs, and so gets no place that is one of their doors.
+    """
+    left = [job_id for job_id, former_id in state.interrupted if former_id == courier_id and job_id in state.jobs]
+    doors = [
+        stop.place.position for job_id in left for stop in route_of(state.jobs[job_id]) if stop.purpose != HANDOVER
+    ]
     for job in map(state.jobs.get, (*state.couriers[courier_id].job_ids, *left)):
         if job is not None and job.state == lifecycle.PICKED_UP and (place := _awaited_at(job)):
             # A courier who lost the job before they collected its goods has served no further stop.
@@ -138,7 +144,8 @@ def meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
             if giver is not None and courier_id in (giver.courier_id, job.courier_id):
                 gives = courier_id == giver.courier_id
                 name = profile_of(state, job.courier_id if gives else giver.courier_id).display_name
-                yield Meeting(job_id=job.job_id, colleague_name=name, gives=gives, place=place)
+                shown = None if gives and place.position in doors else place
+                yield Meeting(job_id=job.job_id, colleague_name=name, gives=gives, place=shown)
 
 
 def _take_load(

@@ -26,7 +26,7 @@ export function meetingNotices({ meetings = [] }) {
         { class: "notice" },
         el("strong", {}, sentenceOf(meeting, count)),
         " ",
-        meeting.gives && meeting.place.label,
+        meeting.gives && meeting.place?.label,
       ),
   ]);
 }
