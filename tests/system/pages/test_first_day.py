@@ -142,6 +142,8 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
 
         async with phone_with(browser, second_link, ADDRESSES[SHOP]) as phone, await browser.new_context() as home:
             await phone.go_online()
+            # The offer moves the rows of the list, so it must come before the drag.
+            await expect(desk.locator("[data-group=offered]")).to_contain_text("Second courier")
             await accepted.first.click()
             await press(desk, "Tracking link")
             recipient = await home.new_page()
