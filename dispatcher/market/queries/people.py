@@ -280,6 +280,12 @@ def couriers_on_break(market: Market) -> list[str]:
     return [courier_id for courier_id in hourly if market.state.couriers[courier_id].HasField("break_start_time")]
 
 
+def couriers_in_shift(market: Market) -> Ints:
+    """Return the numbers, ascending, of all couriers in a shift, also those who can get no offer now."""
+    columns, on_break = market.state.columns, courier_numbers(market, couriers_on_break(market))
+    return np.unique(np.concatenate([columns.online_numbers(), columns.numbers_with_jobs(), on_break]))
+
+
 def is_paid_by_hour(market: Market, courier_id: str) -> bool:
     """Return whether a courier's present or next shift is paid by the hour."""
     return market.state.will_be_hourly(courier_id)

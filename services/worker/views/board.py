@@ -83,13 +83,12 @@ class Board:
 
     def _of(self, market: Market, done: list[job_pb.Job]) -> pb.WatchBoardResponse:
         self._live.refresh()
-        rows, online = self._live.known_rows(), queries.online_couriers(market)
-        online = np.union1d(online, queries.courier_numbers(market, queries.couriers_on_break(market)))
+        rows, online = self._live.known_rows(), queries.couriers_in_shift(market)
         board = pb.WatchBoardResponse(couriers_online=online.size, tours=queries.planned_tours(market, self._size))
         for kind, numbers in groups_of(rows, self._served.clock.now()):
             job_ids = [self._live.ids[number] for number in numbers[: self._size].tolist()]
             board.groups.add(kind=kind, job_ids=job_ids, count=numbers.size)
-        board.couriers.extend(self._listed(name) for name in queries.courier_ids(market, np.sort(online)[: self._size]))
+        board.couriers.extend(self._listed(name) for name in queries.courier_ids(market, online[: self._size]))
         named = [job_id for group in board.groups for job_id in group.job_ids]
         named += [job_id for one in board.couriers for job_id in one.courier.job_ids]
         named += [job_id for tour in board.tours for job_id in tour.job_ids]
