@@ -162,7 +162,8 @@ async def list_candidates(served: ServedMarket, call: Call[pb.ListCandidatesRequ
 
 def _nearest(served: ServedMarket, job: job_pb.Job) -> list[str]:
     """Return the couriers online who are nearest to the pickup in a straight line, except the one who has the job."""
-    online, pickup = queries.online_couriers(served.market), job.stops[FIRST].place.position
+    resting = queries.courier_numbers(served.market, queries.couriers_on_break(served.market))
+    online, pickup = np.setdiff1d(queries.couriers_in_shift(served.market), resting), job.stops[FIRST].place.position
     latitude, longitude = map(from_e7_array, served.positions.index.positions_e7(online))
     metres = great_circle_m(latitude, longitude, np.array([pickup.latitude]), np.array([pickup.longitude]))
     nearest = queries.courier_ids(served.market, online[np.argsort(metres, kind="stable")[: CANDIDATES + 1]])

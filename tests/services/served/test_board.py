@@ -84,12 +84,13 @@ async def candidates(market: HandMarket, job_id: str) -> list[pb.Candidate]:
 # --- The board
 
 
-async def test_a_courier_with_a_job_stays_on_the_board_during_another_offer(market: HandMarket) -> None:
+async def test_a_courier_with_a_job_stays_on_the_board_and_a_candidate_during_another_offer(market: HandMarket) -> None:
     await online(market, "bo")
     for job_id, mode in ("first", "AGREED"), ("second", "OFFER"):
         await place(market, job_id)
         await assign(market, job_id, "bo", mode)
         assert [one.courier.courier_id for one in (await board(market)).couriers] == ["bo"]
+    assert [one.courier_id for one in await candidates(market, "second")] == ["bo"]
 
 
 @given(st.lists(st.tuples(st.sampled_from([0, *IN_PROGRESS]), st.sampled_from([0, 5, 10, NEVER]), st.integers(0, 3))))
