@@ -38,7 +38,12 @@ UNITS = {
     "tests/system/server/test_limits.py": 12,
     "tests/system/server/test_http_limits.py": 8,
     "tests/system/server/test_migrations.py": 8,
-    "tests/system/pages/": 180,
+    # So do those of tests/system/pages, and a browser.
+    "tests/system/pages/": 400,
+    "tests/system/pages/test_desk": 120,
+    "tests/system/pages/test_first_day.py": 85,
+    "tests/system/pages/test_courier_page.py": 60,
+    "tests/system/pages/test_proofs.py": 45,
     "tests/system/research/test_experiments.py": 50,
     "tests/system/research/test_calibrated_city.py": 50,
     "tests/system/research/test_scarce_days.py": 35,

@@ -68,9 +68,11 @@ class Watchdog:
 
     pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = pytest.hookimpl(wrapper=True)(_phase)
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_sessionfinish(self) -> None:
-        self._start()
+    @pytest.hookimpl(wrapper=True)
+    def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, None, None]:
+        yield from self._phase()
+        if not hasattr(session.config, "workerinput"):  # a worker waits for the others, and is then ended by xdist
+            self._start()
 
 
 class EarlyReports:
