@@ -44,13 +44,33 @@ def migrations() -> list[tuple[int, str]]:
 
 
 @asynccontextmanager
+async def transaction(connection: Connection, **options: Any) -> AsyncIterator[None]:
+    """Commit after the block, or roll back and raise what has ended it. ``options``: those of asyncpg's transactions.
+
+    asyncpg raises the error of a failed rollback instead. A cancelled task would take it for an outage, and try again.
+    """
+    begun = connection.transaction(**options)
+    await begun.start()
+    try:
+        yield
+    except BaseException:
+        try:
+            await begun.rollback()
+        except DATABASE_ERRORS:
+            with suppress(asyncpg.InterfaceError):  # its pool has taken it back
+                connection.terminate()
+        raise
+    await begun.commit()
+
+
+@asynccontextmanager
 async def short_transaction(pool: asyncpg.Pool, settings: str = "") -> AsyncIterator[Connection]:
     """Begin a transaction that PostgreSQL ends if this process falls silent.
 
     Otherwise a process that loses its network would keep the locks of its rows until TCP gives up, which can take
     hours. ``settings``: further SQL statements to begin with.
     """
-    async with pool.acquire() as connection, connection.transaction():
+    async with pool.acquire() as connection, transaction(connection):
         await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'; {settings}")
         yield connection
 

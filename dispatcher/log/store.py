@@ -29,7 +29,7 @@ from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
 from dispatcher.log.conversion import OLDEST_COMMIT, convert
 from dispatcher.log.files import NEWER_VERSION, violation_of
-from dispatcher.log.sql import Connection, Database, migrations, only_row, query, replicated
+from dispatcher.log.sql import Connection, Database, migrations, only_row, query, replicated, transaction
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
@@ -105,7 +105,7 @@ async def migrate(connection: Connection) -> None:
         await _check_age(connection, max(done, default=0))
         for number, text in migrations():
             if number not in done:
-                async with connection.transaction():
+                async with transaction(connection):
                     await connection.execute(text)
                     await connection.execute("INSERT INTO migration (number) VALUES ($1)", number)
     finally:
@@ -252,7 +252,7 @@ class LogStore(LogReader):
         Hold the market's lock. What an interrupted restore has written is deleted. Raises WrongState if the market
         has other events.
         """
-        async with self.pool.acquire() as connection, connection.transaction():
+        async with self.pool.acquire() as connection, transaction(connection):
             if await connection.fetchval(query("discard_restore"), self.market_id):
                 await connection.execute(query("reset_tables"), self.market_id)
         if await self.length():
@@ -302,7 +302,7 @@ class LogStore(LogReader):
         """Return the log as it is now. An erasure that rewrites it meanwhile cannot mix old and new ids."""
         async with (
             self.pool.acquire() as connection,
-            connection.transaction(isolation="repeatable_read", readonly=True),
+            transaction(connection, isolation="repeatable_read", readonly=True),
         ):
             yield LogReader(connection, self.market_id)
 

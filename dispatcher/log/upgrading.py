@@ -6,7 +6,7 @@ import logging
 
 from dispatcher.core.errors import StaleWriter, WrongState
 from dispatcher.log.conversion import LogConversion
-from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
+from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, transaction, write_changed
 from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
 from dispatcher.log.tree.stored import matches_log
 from gig.v1 import events_pb2 as events_pb
@@ -53,7 +53,7 @@ async def upgrade_log(store: LogStore) -> bool:
     if not await store.pool.fetchval(query("needs_conversion"), market_id):
         return False
     log.info("upgrading the log of market %r: reading %d events", market_id, store.last_sequence)
-    async with store.pool.acquire() as connection, connection.transaction():
+    async with store.pool.acquire() as connection, transaction(connection):
         await begin_rewriting(connection, market_id)
         changed = await _convert_events(connection, market_id)
         await connection.execute(query("drop_snapshots_from"), market_id, 0, timeout=MIGRATION_LIMIT_S)

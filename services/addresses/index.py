@@ -23,7 +23,7 @@ import asyncpg
 
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.connecting import Connector
-from dispatcher.log.sql import DATABASE_ERRORS, query
+from dispatcher.log.sql import DATABASE_ERRORS, query, transaction
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate, difference
@@ -112,7 +112,7 @@ class AddressIndex:
         """Load the file in one transaction, unless the database has it. Processes take turns."""
         connection = await Connector(self._dsn).connect(command_timeout=LOAD_LIMIT_S)
         try:
-            async with connection.transaction():
+            async with transaction(connection):
                 await connection.execute(query("lock_addresses"))
                 if await connection.fetchval(query("add_address_index"), digest):
                     files = await asyncio.to_thread(_table_files, archive)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from dispatcher.core.errors import DamagedLog
-from dispatcher.log.sql import Connection, query
+from dispatcher.log.sql import Connection, query, transaction
 from dispatcher.log.store import READ_BATCH, LogReader, run_connected
 from dispatcher.log.tree.leaves import LogTree, encoding_of
 from dispatcher.log.tree.merkle import HASH_BYTES, peaks_of, root_of
@@ -52,7 +52,7 @@ def seal_in_process(dsn: str, market_id: str) -> bool:
 async def _seal(connection: Connection, market_id: str) -> bool:
     log, rows = LogReader(connection, market_id), []
     # In one snapshot of the database, a person has one name, even while an erasure commits.
-    async with connection.transaction(isolation="repeatable_read"):
+    async with transaction(connection, isolation="repeatable_read"):
         version, last = await connection.fetchval(query("rewriting_version"), market_id), await last_sealed(log)
         known_version, tree = _recent.pop(market_id, ("", LogTree()))
         if (known_version, tree.size, tree.chain) != (version, *last):

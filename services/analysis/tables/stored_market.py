@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from dispatcher.log.connecting import Connector
-from dispatcher.log.sql import query
+from dispatcher.log.sql import query, transaction
 from dispatcher.log.store import LogReader
 from services.analysis.tables.files import Choice, Output, Report, TableFiles, output_folder
 from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows, RecordRows
@@ -56,7 +56,7 @@ async def _read_records(url: str, snapshot: str, output: Output) -> dict[str, in
     try:
         with rare_collections(), TableFiles(RECORD_TABLES, output) as files:
             rows = RecordRows(files)
-            async with connection.transaction(isolation="repeatable_read", readonly=True):
+            async with transaction(connection, isolation="repeatable_read", readonly=True):
                 await connection.execute(f"SET TRANSACTION SNAPSHOT '{snapshot}'")
                 async for row in connection.cursor(query("job_records"), output.market_id, prefetch=PREFETCH):
                     rows.add_job(row["body"])

@@ -28,7 +28,7 @@ from dispatcher.explain.privacy import (
 from dispatcher.languages.reasons import sentence, with_sentences
 from dispatcher.log import lookups, proof_files
 from dispatcher.log.privacy.erasure import check_known
-from dispatcher.log.sql import query
+from dispatcher.log.sql import query, transaction
 from dispatcher.market import Market, queries
 from dispatcher.market.state.standing import level_of
 from dispatcher.money.accounts import TRANSFERS
@@ -140,7 +140,7 @@ async def _lines(file: IO[str]) -> AsyncIterator[Row]:
 
 
 async def _rows(pool: asyncpg.Pool, name: str, *arguments: Any) -> AsyncIterator[asyncpg.Record]:
-    async with pool.acquire() as connection, connection.transaction():
+    async with pool.acquire() as connection, transaction(connection):
         async for row in connection.cursor(query(name), *arguments, prefetch=500):
             yield row
 
