@@ -34,7 +34,7 @@ MARKET = "crash"
 
 async def run(
     kills: Annotated[int, typer.Option(min=1, max=10000, help="How many times to kill the server.")] = 5,
-    seed: Annotated[int, typer.Option(help="Random seed of the load.")] = 7,
+    seed: Annotated[int, typer.Option(min=0, help="Random seed of the load.")] = 7,
 ) -> Result:
     """Kill the server under load with SIGKILL, several times.
 

@@ -38,7 +38,7 @@ def run(
     trace: Annotated[
         Path | None, typer.Option(help="Replay this trace instead.", show_default="a generated day")
     ] = None,
-    seed: Annotated[int, typer.Option(help="Random seed of the day.")] = 7,
+    seed: Annotated[int, typer.Option(min=0, help="Random seed of the day.")] = 7,
     stops_share: Annotated[
         float, typer.Option(min=0.0, max=1.0, help="Share of requests with stops between pickup and drop-off.")
     ] = 0.0,

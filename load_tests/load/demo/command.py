@@ -46,11 +46,12 @@ def _new_clock(file: Path, city: City, speed: float) -> PacedClock:
 
 def _new_server(folder: Path, city: City, policy: str, speed: float, http_address: str) -> ServerProcess:
     """Return a server with a new market. ``policy``: a preset or a TOML file."""
-    folder.mkdir(parents=True, exist_ok=True)
+    own = folder / "demo-city"  # the folder may hold the policy and the zones of a real market
+    own.mkdir(parents=True, exist_ok=True)
     market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
     return ServerProcess(
         *("--market", market, "--time-zone", city.time_zone, "--http-address", http_address),
-        *city_flags(city, policy, speed, folder / "zones.geojson"),
+        *city_flags(city, policy, speed, own / "zones.geojson"),
         *("--clock-file", str(folder / CLOCK_FILE)),
         # One operator names hundreds of people at the start.
         *("--calls-per-second", "1000"),
@@ -71,7 +72,7 @@ Speed = Annotated[
     float | None,
     typer.Option(min=0.1, max=600, help="Market seconds per wall-clock second, at most.", show_default="90"),
 ]
-Seed = Annotated[int, typer.Option(help="Random seed of the city and its people.")]
+Seed = Annotated[int, typer.Option(min=0, help="Random seed of the city and its people.")]
 HttpAddress = Annotated[
     str | None,
     typer.Option(help="Address of the web pages and metrics.", show_default="127.0.0.1:9464, or a free port"),

@@ -200,7 +200,7 @@ ExtraCouriers = Annotated[
     int, typer.Option(min=0, max=100_000, help="More couriers than the trace has, each with a stream and positions.")
 ]
 BehaviourName = Annotated[str, typer.Option(help="How people behave: a preset or a TOML file.")]
-Seed = Annotated[int, typer.Option(help="Random seed.")]
+Seed = Annotated[int, typer.Option(min=0, help="Random seed.")]
 Out = Annotated[
     Path | None,
     typer.Option(help="Folder for load.json with histograms, and journal.jsonl with all acknowledgements."),

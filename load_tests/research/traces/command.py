@@ -35,7 +35,7 @@ trace = typer.Typer(
 
 TraceFile = Annotated[Path, typer.Argument(metavar="PATH", help="A trace: a file or folder in any known format.")]
 Out = Annotated[Path, typer.Argument(help="The folder to write. An existing trace there is replaced.")]
-Seed = Annotated[int, typer.Option(help="Random seed for points in zones and for samples.")]
+Seed = Annotated[int, typer.Option(min=0, help="Random seed for points in zones and for samples.")]
 BARS = " ▁▂▃▄▅▆▇█"
 
 
@@ -132,7 +132,7 @@ def generate(
     out: Out,
     requests: Annotated[int, typer.Option(min=1, max=5_000_000, help="Number of rides.")] = 5_000,
     couriers: Annotated[int, typer.Option(min=1, max=200_000, help="Number of couriers; each works one shift.")] = 100,
-    seed: Annotated[int, typer.Option(help="Random seed.")] = DEFAULT_SEED,
+    seed: Annotated[int, typer.Option(min=0, help="Random seed.")] = DEFAULT_SEED,
     all_day: Annotated[bool, typer.Option(help="Let couriers work all day, not in shifts.")] = False,
     since_hour: Annotated[int, typer.Option(min=0, max=23, help="Begin the day at this hour.")] = 0,
     until_hour: Annotated[int, typer.Option(min=1, max=24, help="End the day at this hour.")] = 24,

@@ -59,6 +59,7 @@ def demo_folder():
     A time limit would leave a slow machine without a completed job.
     """
     folder = data_directory()
+    (folder / "zones.geojson").write_text("of an operator", "utf-8")
     where = ("--data-dir", str(folder), "--http-address", "127.0.0.1:0", "--policy", patient_policy(folder))
     command = [GIG, "demo", "--seconds", "120", "--speed", "90", "--couriers", "60", "--json", *where]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as demo:
@@ -90,6 +91,10 @@ def exported(demo_folder) -> tuple[Path, int]:
     )
     assert done.exit_code == 0, done.stderr
     return out, json.loads(done.stdout)["events"]
+
+
+def test_a_demonstration_leaves_the_files_of_a_market_alone(demo_folder) -> None:
+    assert (demo_folder[0] / "zones.geojson").read_text("utf-8") == "of an operator"
 
 
 def test_a_demonstration_loses_nothing_and_prints_only_json(demo_folder) -> None:
@@ -297,12 +302,13 @@ async def test_a_start_that_fails_never_starts_postgresql_again(monkeypatch, cap
     shutil.rmtree(folder)
 
 
-def test_every_command_has_help() -> None:
+def test_every_command_has_help_and_takes_no_negative_seed() -> None:
     """Covers the program, its commands and their subcommands."""
     cli = typer.main.get_command(app())
 
     def look(command: Any, *path: str) -> Iterator[tuple[str, ...]]:
         yield path
+        assert all(option.type.min == 0 for option in command.params if option.name == "seed"), path
         for name in command.list_commands(None) if hasattr(command, "list_commands") else ():
             yield from look(command.get_command(None, name), *path, name)
 
