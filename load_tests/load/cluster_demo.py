@@ -17,29 +17,24 @@ from typing import Annotated, Any
 import grpc
 import numpy as np
 import typer
-from nats.aio.client import Client
 from rich.console import Console, Group
 from rich.live import Live
 from rich.progress_bar import ProgressBar
 from rich.table import Table
 
-from gig.v1 import bus_pb2 as bus_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as rpc
 from load_tests.load.demo.screen import LINE_EVERY_S
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.people.wallet import Wallet
-from load_tests.load.processes.cluster import LocalCluster, heartbeats, running_cluster
+from load_tests.load.processes.cluster import Heartbeats, LocalCluster, heartbeats, running_cluster
 from load_tests.load.processes.server import city_flags
 from load_tests.research.cities.city import CityPoint, GeneratedCity
 from services.cli import options
 from services.cli.failures import FAILED, reported
 from services.cli.server.cluster import cluster_app
-from services.cluster.operations import move, processes, serving, standing_by
-from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.nats import connect_nats
-from services.runtime.settings import resolve
+from services.cluster.operations import move
 from services.runtime.tasks import end_tasks
 
 # --- Probe calls
@@ -89,6 +84,7 @@ class Prober:
 CITIES = {"paris": (48.8566, 2.3522), "lyon": (45.7640, 4.8357)}
 WORKERS = 2
 SPEED = 60.0
+SHOW_EVERY_S = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,13 +117,14 @@ class Demonstration:
     def __init__(
         self,
         cluster: LocalCluster,
+        workers: Heartbeats,
         plan: ClusterDemoSettings,
         report: Callable[[str], None],
         show: Callable[[list[CityRun], float], None],
     ) -> None:
         self._cluster, self._plan, self._report, self._show = cluster, plan, report, show
         self.runs: list[CityRun] = []
-        self._operator: Client
+        self._workers = workers
 
     async def start(self) -> None:
         """Start two edges, and two workers for each city. Return when each city has a serving and a standby worker."""
@@ -137,14 +134,16 @@ class Demonstration:
             flags = (*city_flags(city, "city", SPEED, cluster.folder / f"{name}.geojson"), "--solver-processes=1")
             starting += [cluster.add_worker(f"{name}-{number + 1}", [name], *flags) for number in range(WORKERS)]
         await asyncio.gather(*starting, *(cluster.add_edge(f"edge-{number + 1}") for number in range(2)))
-        async with heartbeats(cluster.nats.urls("operator")) as workers:
-            await workers.until(lambda: all(workers.worker_of(city) and workers.standbys_of(city) for city in CITIES))
+        await self._until_ready(*CITIES)
+
+    async def _until_ready(self, *cities: str) -> None:
+        """Wait until each city has a serving and a standby worker. On a busy machine, heartbeats are late."""
+        workers = self._workers
+        await workers.until(lambda: all(workers.worker_of(city) and workers.standbys_of(city) for city in cities))
 
     async def run(self) -> None:
         """Play both cities, and disturb them: the first at a third of the time, the second at two thirds."""
         plan = self._plan
-        settings = resolve({"nats": self._cluster.nats.urls("operator")}, kind=ClusterSettings)
-        self._operator = await connect_nats(settings, "demo")
         self.runs = [await self._begin(market_id, centre) for market_id, centre in CITIES.items()]
         probing = [asyncio.create_task(run.prober.run()) for run in self.runs]
         watching = asyncio.create_task(self._watch())
@@ -160,7 +159,6 @@ class Demonstration:
                     task.result()  # it should not have ended
         finally:
             await end_tasks((*probing, watching))
-            await self._operator.close()
         for run in self.runs:
             run.counts = await run.load.job_states()
             await run.load.close()
@@ -174,28 +172,26 @@ class Demonstration:
         return CityRun(market_id, load, Prober(load.channels[0], wallet, *city.homes(rng, 2)))
 
     async def _kill_worker(self, run: CityRun) -> None:
-        worker = _serving(await processes(self._operator))[run.market_id]
+        await self._until_ready(run.market_id)
+        worker = self._workers.worker_of(run.market_id)
         self._report(f"killing {worker}, which serves {run.market_id}")
         self._cluster.workers[worker].kill()
+        self._workers.forget(worker)
 
     async def _move(self, run: CityRun) -> None:
-        target = standing_by(await processes(self._operator), run.market_id)[0].process_id
-        moved = await move(self._operator, run.market_id, target)
+        await self._until_ready(run.market_id)
+        target = self._workers.standbys_of(run.market_id)[0]
+        moved = await move(self._workers.connection, run.market_id, target)
         self._report(f"moved {run.market_id} to {target}; the pause was {moved['pause_s'] * 1000:.0f} ms")
 
     async def _watch(self) -> None:
         """Show the state of the cities until cancelled."""
         began_s = asyncio.get_running_loop().time()
         while True:
-            found = _serving(await processes(self._operator))
+            await asyncio.sleep(SHOW_EVERY_S)
             for run in self.runs:
-                run.worker = found.get(run.market_id, "nobody")
+                run.worker = self._workers.worker_of(run.market_id) or "nobody"
             self._show(self.runs, min((asyncio.get_running_loop().time() - began_s) / self._plan.seconds, 1.0))
-
-
-def _serving(found: list[bus_pb.Presence]) -> dict[str, str]:
-    """Return the name of the worker that serves each market."""
-    return {market_id: worker.process_id for market_id, worker in serving(found).items()}
 
 
 # --- Output
@@ -213,8 +209,8 @@ class Screen:
 
     async def play(self, plan: ClusterDemoSettings) -> dict[str, Any]:
         """Run the demonstration, and return its summary."""
-        async with running_cluster(nats_servers=3) as cluster:
-            demonstration = Demonstration(cluster, plan, self._console.print, self._show)
+        async with running_cluster(nats_servers=3) as cluster, heartbeats(cluster.nats.urls("operator")) as workers:
+            demonstration = Demonstration(cluster, workers, plan, self._console.print, self._show)
             with self._console.status("Starting three NATS servers, two edges, four workers and PostgreSQL"):
                 await demonstration.start()
             pages = ", ".join(f"http://127.0.0.1:{edge.http_port}" for edge in cluster.edges.values())
