@@ -29,10 +29,11 @@ test-full: setup
 	$(VENV)/bin/pytest --full -m sized
 
 # The other tests. Those that need Chromium, Prometheus or PgBouncer are skipped without it.
-# The cluster under load runs alone: it takes a worker that other tests keep from the processors for a failed one.
+# A cluster under load runs alone: it takes a worker that other tests keep from the processors for a failed one.
+ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
 test-system: $(VENV)/.system
-	$(VENV)/bin/pytest -n 3 tests/system --ignore tests/system/cluster/test_under_load.py
-	$(VENV)/bin/pytest -n 0 tests/system/cluster/test_under_load.py
+	$(VENV)/bin/pytest -n 3 tests/system $(ALONE:%=--ignore %)
+	$(VENV)/bin/pytest -n 0 $(ALONE)
 
 # Prometheus beside the server that runs on this machine: make observe PROMETHEUS=path/to/prometheus
 observe: setup

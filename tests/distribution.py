@@ -20,7 +20,6 @@ UNITS = {
     "tests/system/cluster/test_ray.py": 90,
     "tests/system/clients/": 50,
     "tests/system/provider/": 40,
-    "tests/system/cluster/test_demonstration.py": 55,
     "tests/system/server/test_life.py": 40,
     "tests/system/test_fuzz.py": 40,
     "tests/system/faults/test_kill.py": 25,

@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from playwright.async_api import Browser, CDPSession, Page, ViewportSize, expect
+from playwright.async_api import Browser, CDPSession, ConsoleMessage, Page, ViewportSize, expect
 
 from load_tests.load.demo.demonstration import Demonstration, DemoSettings
 from load_tests.load.processes.server import ServerProcess, data_directory
@@ -117,6 +117,12 @@ async def large_libraries(tab: tuple[Page, CDPSession]) -> AsyncIterator[None]:
     await devtools.send("Network.setBlockedURLs", {"urls": LARGE_LIBRARIES})
 
 
+def _is_fault(message: ConsoleMessage) -> bool:
+    """Return whether a message is an error. A busy server may ask the page to come back for a proof."""
+    is_put_off = "status of 503" in message.text and "/LogService/" in message.location["url"]
+    return message.type == "error" and not is_put_off
+
+
 @contextlib.asynccontextmanager
 async def _visit(page: Page, url: str) -> AsyncIterator[Seen]:
     """Record what the page does, and leave it in the state of a new browser. ``url``: the address of its server."""
@@ -124,7 +130,7 @@ async def _visit(page: Page, url: str) -> AsyncIterator[Seen]:
     requested_urls: list[str] = []
     listeners: dict[Any, Callable[..., None]] = {
         "pageerror": lambda fault: faults.append(str(fault)),
-        "console": lambda message: faults.append(message.text) if message.type == "error" else None,
+        "console": lambda message: faults.append(message.text) if _is_fault(message) else None,
         "request": lambda request: requested_urls.append(request.url),
     }
     for event, listener in listeners.items():
