@@ -32,6 +32,13 @@ KEEPALIVE = {
 }
 # PostgreSQL truncates longer application names.
 LONGEST_NAME = 63
+# What a query raises in a session that PostgreSQL has ended. It depends on how much of that the driver has read.
+SESSION_ENDED = (
+    asyncpg.AdminShutdownError,
+    asyncpg.PostgresConnectionError,
+    asyncpg.InternalClientError,
+    asyncpg.InterfaceError,
+)
 
 log = logging.getLogger(__name__)
 
@@ -73,15 +80,14 @@ class LockSession:
         async with self._query_lock:
             if self._connection is not None:
                 # PostgreSQL may be ending the session at this moment. If so, retry the query in a new session.
-                with suppress(asyncpg.InternalClientError):
+                with suppress(*SESSION_ENDED):
                     return await self._fetch(self._connection, name, *arguments)
             return await self._fetch(await self._open(), name, *arguments)
 
-    async def fetch_if_open(self, name: str, *arguments: object) -> None:
-        """Run queries/<name>.sql, unless the session has ended."""
+    async def fetch_if_open(self, name: str, *arguments: object) -> list[asyncpg.Record]:
+        """Return the rows of queries/<name>.sql. Do not run it if the session has ended."""
         async with self._query_lock:
-            if self._connection is not None:
-                await self._fetch(self._connection, name, *arguments)
+            return [] if self._connection is None else await self._fetch(self._connection, name, *arguments)
 
     async def _fetch(
         self, connection: asyncpg.pool.PoolConnectionProxy, name: str, *arguments: object

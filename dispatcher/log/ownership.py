@@ -144,6 +144,7 @@ class MarketLock:
         StaleWriter if this process loses the lock meanwhile: the sessions may then be those of the new owner.
         """
         was_held = self.held
+        fetch = self._leases.session.fetch_if_open if was_held else self._fetch
         async with self._leases.pool.acquire() as connection:
             pid = (await only_row(connection, "identify_backend"))["pid"]
             fetching = asyncio.ensure_future(connection.fetch(query(name), *arguments))
@@ -151,7 +152,7 @@ class MarketLock:
                 while not (await asyncio.wait([fetching], timeout=RETRY_S))[0]:
                     if was_held and not self.held:
                         raise StaleWriter(self._store.market_id)
-                    for row in await self._fetch("end_silent_blockers", pid, APPLICATION, SILENCE_LIMIT_S):
+                    for row in await fetch("end_silent_blockers", pid, APPLICATION, SILENCE_LIMIT_S):
                         log.warning("ended PostgreSQL backend %d: it belongs to a writer that hangs", row["pid"])
                 return list(fetching.result())
             finally:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import AsyncIterator
+from concurrent.futures import ThreadPoolExecutor
 
 import asyncpg
 import pytest
@@ -112,3 +113,29 @@ async def test_a_lock_is_released_without_an_error_after_its_connection_has_ende
     pid = await holder(pool, "ended-unnoticed")
     await asyncio.gather(pool.execute("SELECT pg_terminate_backend($1, 5000)", pid), lock.release())
     assert await holder(pool, "ended-unnoticed") is None
+
+
+@pytest.mark.parametrize("turns", range(6))
+async def test_a_fenced_holder_learns_of_it_however_far_the_driver_has_noticed_the_end_of_its_session(
+    pool, postgres, turns: int
+) -> None:
+    market = f"ended-{turns}-turns-ago"
+    (lock,) = locks(Leases(pool), market)
+    await lock.acquire()
+    await lock.begin_epoch()
+    await LogStore(pool, market).acquire()
+    pid = await holder(pool, market)
+
+    async def end_session() -> None:
+        operator = await asyncpg.connect(postgres.dsn)
+        await operator.execute("SELECT pg_terminate_backend($1, 60000)", pid)
+        await operator.close()
+
+    with ThreadPoolExecutor() as elsewhere:  # this loop stands still meanwhile
+        elsewhere.submit(asyncio.run, end_session()).result()
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    with pytest.raises(StaleWriter):
+        await lock.check()
+    assert not lock.held
+    await lock.release()
