@@ -57,10 +57,11 @@ _COUNTED = {
 }
 
 
-def preset_names() -> list[str]:
+@cache
+def preset_names() -> tuple[str, ...]:
     """Return the names of the included policies."""
     files = resources.files("dispatcher.policy").joinpath("presets").iterdir()
-    return sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml"))
+    return tuple(sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml")))
 
 
 def operator_presets() -> list[str]:
