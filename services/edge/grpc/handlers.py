@@ -60,7 +60,7 @@ class _UnreadRefusals:
 
     def __init__(self, metrics: MethodMetrics, slow_refusals: SlowRefusals) -> None:
         self._metrics, self._slow_refusals = metrics, slow_refusals
-        self._overloaded = itertools.cycle([self._refusing(status) for status in OVERLOADED])
+        self._overloaded = itertools.cycle(map(self._refusing, OVERLOADED))
         self._unauthenticated: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
 
     def unauthenticated(self, error: DispatchError | errors.FailedCall) -> grpc.RpcMethodHandler[Any, Any]:
