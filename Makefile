@@ -32,7 +32,7 @@ test-full: setup
 # A cluster under load runs alone: it takes a worker that other tests keep from the processors for a failed one.
 ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
 test-system: $(VENV)/.system
-	$(VENV)/bin/pytest -n 3 tests/system $(ALONE:%=--ignore %)
+	$(VENV)/bin/pytest tests/system $(ALONE:%=--ignore %)
 	$(VENV)/bin/pytest -n 0 $(ALONE)
 
 # Prometheus beside the server that runs on this machine: make observe PROMETHEUS=path/to/prometheus

@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import faulthandler
+import math
 import os
 from collections.abc import Coroutine, Generator
 from contextvars import Context
+from time import monotonic
 from typing import Any
 
 import pytest
@@ -55,24 +57,25 @@ class Watchdog:
     def __init__(self, limit_s: float) -> None:
         self._limit_s = limit_s
         self._stderr = os.dup(STDERR)  # pytest redirects the original during a test
+        self._started_s = -math.inf
 
     def _start(self) -> None:
-        faulthandler.dump_traceback_later(self._limit_s, file=self._stderr, exit=True)
+        """Start the timer again, unless it has just started: each start takes a new thread."""
+        if monotonic() > self._started_s + self._limit_s / 100:
+            self._started_s = monotonic()
+            faulthandler.dump_traceback_later(self._limit_s, file=self._stderr, exit=True)
 
-    def _phase(self) -> Generator[None, None, None]:
-        self._start()
-        try:
-            return (yield)
-        finally:
-            faulthandler.cancel_dump_traceback_later()
+    pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = pytest.hookimpl(tryfirst=True)(_start)
 
-    pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = pytest.hookimpl(wrapper=True)(_phase)
+    def pytest_exception_interact(self) -> None:
+        self._started_s = -math.inf  # pytest stops the timer after a failure
 
     @pytest.hookimpl(wrapper=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, None, None]:
-        yield from self._phase()
-        if not hasattr(session.config, "workerinput"):  # a worker waits for the others, and is then ended by xdist
-            self._start()
+        self._start()
+        yield
+        if hasattr(session.config, "workerinput"):  # a worker waits for the others, and is then ended by xdist
+            faulthandler.cancel_dump_traceback_later()
 
 
 class EarlyReports:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import gc
 import importlib
 import importlib.util
 import re
@@ -29,7 +30,9 @@ def nodes_of(code: str) -> list[ast.AST]:
 
 @cache
 def _nodes_of_file(path: Path) -> list[ast.AST]:
-    return nodes_of(path.read_text("utf-8"))
+    nodes = nodes_of(path.read_text("utf-8"))
+    gc.freeze()  # they stay until the end, and would slow down each collection
+    return nodes
 
 
 def sources(*folders: str) -> Iterator[tuple[str, list[ast.AST]]]:

@@ -60,6 +60,7 @@ def test_a_recorded_log_keeps_its_root() -> None:
 
 
 @pytest.mark.parametrize("part", ["sequence", "time", *sorted(BODIES)])
+@pytest.mark.sampled
 def test_a_change_of_any_sealed_field_changes_the_root(part: str) -> None:
     first = Event(pair_blocked={"client_id": "ann", "courier_id": "bo"})
     for path in PATHS:

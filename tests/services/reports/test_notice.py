@@ -63,6 +63,7 @@ def two_values(path: FieldPath) -> list[Any]:
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.name)
+@pytest.mark.sampled
 def test_each_parameter_of_the_contract_changes_the_notice(path: FieldPath) -> None:
     base, policies, notices = with_surcharges(), [], []
     for value in two_values(path):

@@ -137,7 +137,8 @@ def eventful() -> list[Event]:
     return market.log
 
 
-@pytest.mark.parametrize("every", [1, 7, 50, 1000])
+@pytest.mark.parametrize("every", [7, 1, 50, 1000])
+@pytest.mark.sampled
 async def test_a_report_is_the_same_wherever_the_snapshots_are(pool, postgres, every: int) -> None:
     market_id = await stored(pool, log := eventful(), every)
     for period in (JUNE, {"since": date(2026, 6, 10)}, {"until": date(2024, 1, 31)}, {"since": date.min}, {}):

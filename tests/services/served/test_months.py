@@ -217,6 +217,7 @@ async def test_payments_without_a_month_settle_the_oldest_amounts_that_they_cove
         (300, {}, [0, 0, 0]),
     ],
 )
+@pytest.mark.sampled
 async def test_no_month_asks_again_for_cash_that_was_handed_in_later(coop, pool, amount, more, left) -> None:
     async def cash_by_month() -> list[int]:
         return [(await here.olu.month(month, "bo")).totals[-1].amounts.open for month in MONTHS[:3]]
@@ -242,6 +243,7 @@ async def test_no_month_asks_again_for_cash_that_was_handed_in_later(coop, pool,
 
 
 @pytest.mark.parametrize("kind", ["payment", "release", "net", "without a month"])
+@pytest.mark.sampled
 async def test_an_entry_is_reversed_once_and_its_month_is_open_again(coop, kind) -> None:
     async with coop() as here:
         await here.serve(collect_minor_units=100)

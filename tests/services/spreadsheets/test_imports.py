@@ -172,6 +172,7 @@ def day(market: HandMarket, ahead: int = 0) -> str:
         ("Window", "15:00-17:00", ["pickup_after", "deliver_after", "deliver_before"]),
     ],
 )
+@pytest.mark.sampled
 async def test_a_corrected_row_changes_only_its_columns_and_only_on_request(
     market, shop, by, column, text, fields
 ) -> None:

@@ -89,6 +89,7 @@ def write_morning(folder: Path, kind: str) -> Path:
 
 
 @pytest.mark.parametrize("preset", SERVED)
+@pytest.mark.sampled
 def test_times_and_distances_are_those_that_the_couriers_spent_and_drove(preset, tmp_path, monkeypatch) -> None:
     truth = Watched(preset, tmp_path, monkeypatch)
     reading = reading_of(truth.log)

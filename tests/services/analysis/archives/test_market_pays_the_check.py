@@ -66,6 +66,7 @@ def work(bench: Bench, steps: str) -> None:
 @pytest.mark.parametrize(
     "kinds", [*([one] for one in FLOORS), FLOORS], ids=lambda kinds: "+".join(map("-".join, kinds))
 )
+@pytest.mark.sampled
 async def test_nothing_is_owed(pool: asyncpg.Pool, kinds: list[tuple[str, str]], shift: str) -> None:
     changes = {"floors": [floor_of(*one) for one in kinds], "time_zone": ZONE, "pay_period": {"length": "86400s"}}
     chosen = policy.changed(policy.load("shared"), changes)
