@@ -71,9 +71,11 @@ def _require_server(address: str) -> None:
         return
     target = address.removeprefix("ray://")
     with grpc.insecure_channel(target, options=[("grpc.enable_http_proxy", 0)]) as channel:
+        check: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/grpc.health.v1.Health/Check")
         try:
-            grpc.channel_ready_future(channel).result(timeout=REACH_WITHIN_S)
-        except grpc.FutureTimeoutError:
-            raise ClusterError(
-                f"no Ray cluster responds at {address}: check the address, and that the cluster runs"
-            ) from None
+            check(b"", timeout=REACH_WITHIN_S, wait_for_ready=True)
+        except grpc.RpcError as error:
+            if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:  # a refusal is a response too
+                raise ClusterError(
+                    f"no Ray cluster responds at {address}: check the address, and that the cluster runs"
+                ) from None
