@@ -217,6 +217,26 @@ async def test_the_keyboard_alone_finds_a_job_and_gives_it_to_a_candidate(desk, 
     await expect(screen.locator("#found a")).to_be_focused()
 
 
+async def test_the_focus_returns_to_a_panel_that_was_drawn_again_behind_a_dialog(desk, screen, far_courier) -> None:
+    job, dialog = await order(desk, 9), screen.get_by_role("dialog")
+    await desk.open(screen, f"?job={job.job_id}")
+    candidate = screen.locator("#candidates").get_by_role("button", name=far_courier.courier_id)
+    for opener in (candidate, screen.get_by_role("button", name="Tracking link")):
+        await opener.press("Enter")
+        await expect(dialog).to_be_visible()
+        old = await screen.locator("#stops").element_handle()
+        await screen.evaluate("async () => (await import('/assets/desk/panel.js')).showChanges()")
+        await old.wait_for_element_state("hidden")
+        await screen.keyboard.press("Escape")
+        await expect(opener).to_be_focused()
+    await candidate.press("Enter")
+    await expect(dialog).to_be_visible()
+    await desk.olu.intervene("INTERVENTION_KIND_CANCEL_JOB", "the shop called", job_ids=[job.job_id])
+    await expect(screen.locator("#candidates")).to_have_count(0)
+    await screen.keyboard.press("Escape")
+    await expect(screen.locator("#subject-title")).to_be_focused()
+
+
 @pytest.mark.usefixtures("far_courier")
 async def test_one_click_says_why_a_courier_has_a_job_and_why_nobody_has_another(desk, screen, jobs) -> None:
     dialog = screen.get_by_role("dialog")

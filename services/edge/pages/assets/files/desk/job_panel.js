@@ -182,7 +182,8 @@ function candidateRow(job, { courierId, addedDuration, dropoffTime, brokenConstr
     el("span", { class: "quiet cut" }, detail),
     !errorReason && badge(`+${minutes(seconds(addedDuration))}`, brokenConstraints || isLate ? "warn" : "good"),
   );
-  return el("li", {}, errorReason ? el("div", {}, content) : button(content, () => giveJob(job.jobId, courierId)));
+  const give = () => giveJob(job.jobId, courierId);
+  return el("li", {}, errorReason ? el("div", {}, content) : button(content, give, { id: `candidate-${courierId}` }));
 }
 
 /** A button that shows a problem of its work in the panel. */

@@ -7,7 +7,7 @@ import { map } from "/assets/desk/map.js";
 import { accountPanel, clientPanel, courierPanel, couriersPanel, zonePanel } from "/assets/desk/people_panels.js";
 import { search } from "/assets/desk/search.js";
 import { ask } from "/assets/shared/calls.js";
-import { $, attempting, badge, button, el, errorLine, iconButton } from "/assets/shared/elements.js";
+import { $, attempting, badge, button, el, errorLine, iconButton, rememberFocus } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
@@ -85,6 +85,12 @@ function versionOf({ kind, id }) {
   ]);
 }
 
+function showParts(parts) {
+  const restoreFocus = rememberFocus();
+  $("subject-parts").replaceChildren(...parts.filter(Boolean));
+  restoreFocus();
+}
+
 /** Load the subject and show it. Only the last load counts, so an old response never replaces a newer one. */
 async function load() {
   const own = ++loads;
@@ -95,7 +101,6 @@ async function load() {
   try {
     const found = await loaderOf(target.kind)(target.id);
     if (own !== loads) return;
-    const focused = $("subject-parts").contains(document.activeElement) && document.activeElement.textContent;
     $("subject-title").textContent = found.title;
     Object.assign(label, {
       textContent: found.label?.[0] ?? "",
@@ -103,18 +108,13 @@ async function load() {
       hidden: !found.label,
     });
     $("subject-error").textContent = "";
-    $("subject-parts").replaceChildren(...found.parts.filter(Boolean));
-    if (focused)
-      (
-        [...$("subject-parts").querySelectorAll("a, button")].find((one) => one.textContent === focused) ??
-        $("subject-title")
-      ).focus({ preventScroll: true });
+    showParts(found.parts);
     map.showChosen(target, found.view);
     showChosenCourier(found.view?.found);
   } catch (problem) {
     if (own !== loads) return;
     $("subject-error").textContent = problem.message;
-    $("subject-parts").replaceChildren(); // what it showed may no longer be true
+    showParts([]); // what it showed may no longer be true
     label.hidden = true;
   }
 }

@@ -146,6 +146,24 @@ addEventListener(
   { capture: true },
 );
 
+/**
+ * Return a function that gives the keyboard focus back if the control that has it now has left the page: to the one
+ * that has replaced it, known by its id or text, or else to the nearest heading that takes the focus.
+ */
+export function rememberFocus() {
+  const focused = document.activeElement;
+  const around = [];
+  for (let one = focused; one; one = one.parentElement) around.push(one);
+  return () => {
+    if (focused.isConnected || document.activeElement !== document.body) return;
+    const left = around.filter((one) => one.isConnected);
+    const nameOf = (control) => control.id || control.textContent;
+    const alike = [...left[0].querySelectorAll("a, button")].filter((one) => nameOf(one) === nameOf(focused));
+    const heading = left.map((one) => one.querySelector(":is(h1, h2, h3)[tabindex]")).find(Boolean);
+    (alike.length === 1 ? alike[0] : heading)?.focus({ preventScroll: true });
+  };
+}
+
 let dialogs = 0;
 
 /** Open a modal dialog, which leaves the page when it closes. ``size``: narrow, wide or empty. Returns the element. */
@@ -163,6 +181,7 @@ export function openDialog(title, content, size = "") {
     ...[content].flat(),
   );
   document.body.append(dialog);
+  dialog.addEventListener("close", rememberFocus());
   dialog.showModal();
   (dialog.querySelector("[autofocus]") ?? heading).focus({ preventScroll: true });
   return dialog;
