@@ -67,9 +67,11 @@ def _connected(**options: Any) -> Iterator[None]:
 
 def _require_server(address: str) -> None:
     """Raise ClusterError unless a gRPC server responds at the address. Ray itself would try for two minutes."""
+    target = address.removeprefix("ray://")
+    if not target:
+        raise ClusterError(f"the Ray address {address!r} names no host: write HOST:PORT or ray://HOST:PORT")
     if os.environ.get("RAY_USE_TLS", "0") != "0":
         return
-    target = address.removeprefix("ray://")
     with grpc.insecure_channel(target, options=[("grpc.enable_http_proxy", 0)]) as channel:
         check: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/grpc.health.v1.Health/Check")
         try:

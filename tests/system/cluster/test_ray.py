@@ -185,6 +185,12 @@ def test_a_cluster_that_does_not_answer_is_reported(day: Path, tmp_path: Path, m
             assert f"{address}: check the address" in ended.stderr
 
 
+def test_an_address_without_a_host_is_reported(day: Path, tmp_path: Path) -> None:
+    ended = CLI.invoke(app(), ["replay", str(day), "--ray", "ray://", "--out", str(tmp_path)])
+    assert ended.exit_code == FAILED
+    assert "'ray://' names no host" in ended.stderr
+
+
 def test_a_cluster_decides_how_many_replays_run_at_a_time(day: Path, tmp_path: Path) -> None:
     arguments = ["replay", str(day), "--ray", "auto", "--processes", "2", "--out", str(tmp_path)]
     ended = CLI.invoke(app(), arguments)
