@@ -15,7 +15,7 @@ import numpy as np
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.processes.cluster import Heartbeats, LocalCluster, heartbeats, running_cluster
 from load_tests.load.processes.partition import Network, network_of
-from load_tests.load.processes.server import UNLIMITED, ServerFailed, city_flags
+from load_tests.load.processes.server import UNLIMITED, city_flags
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.stored_log import verify_stored
 from services.local.nats import free_port
@@ -31,8 +31,6 @@ SPEED = 30.0
 WRITES = "PlaceJob"
 # The status codes of normal refusals, for example when a courier accepts a job that its client has cancelled.
 REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
-# The most wall seconds of one wait for the cluster.
-WAIT_LIMIT_S = 150.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +90,6 @@ class BusyCluster:
         self.networks: dict[str, Network] = {}
         self._edge_flags = {name: (*UNLIMITED, "--grpc-address", f"127.0.0.1:{free_port()}") for name in EDGES}
         self._stack = AsyncExitStack()
-        self._stuck = ""
 
     async def start(self, city: GeneratedCity, seed: int) -> None:
         """Start the processes, then the clients and couriers."""
@@ -125,7 +122,7 @@ class BusyCluster:
 
     async def add_replica(self) -> None:
         """Start a synchronous replica of the database, and restart each worker in turn with a URL that names it."""
-        async with self.waiting_for("the replica of the database"):
+        async with self.cluster.waiting_for("the replica of the database"):
             await self.cluster.add_replica()
         for name in WORKERS:
             await self.restart_worker(name)
@@ -137,35 +134,20 @@ class BusyCluster:
         await self.start_worker(name)
         await self.until_redundant()
 
-    @asynccontextmanager
-    async def waiting_for(self, what: str) -> AsyncIterator[None]:
-        """Limit a wait to WAIT_LIMIT_S. Raises ServerFailed with the ends of all logs; later waits raise it at once."""
-        if self._stuck:
-            raise ServerFailed(self._stuck)
-        try:
-            async with asyncio.timeout(WAIT_LIMIT_S):
-                yield
-        except TimeoutError as error:
-            self._stuck = f"the cluster is stuck: waited {WAIT_LIMIT_S:g} s for {what}"
-            raise ServerFailed(f"{self._stuck}\n{self.cluster.tails()}") from error
-
     async def until_redundant(self) -> None:
         """Wait until a worker serves each market, and another one stands by."""
-        async with self.waiting_for("a serving and a standby worker of each market"):
-            await self.workers.until(
-                lambda: all(self.workers.worker_of(one) and self.workers.standbys_of(one) for one in MARKETS)
-            )
+        await self.cluster.until_redundant(self.workers, *MARKETS)
 
     async def until_busy(self) -> None:
         """Wait until every market is busy and has a standby worker."""
         await self.until_redundant()
-        async with self.waiting_for(f"{self._size.live_jobs} live jobs in each market, one of them on board"):
+        async with self.cluster.waiting_for(f"{self._size.live_jobs} live jobs in each market, one of them on board"):
             await self.for_each(lambda load: load.resynchronise())
             await self.for_each(lambda load: load.until_busy(self._size.live_jobs))
 
     async def first_responses(self, since_s: float) -> float:
         """Return the seconds from a moment until all markets have responded to a call that was sent after it."""
-        async with self.waiting_for(f"a response to {WRITES} in each market"):
+        async with self.cluster.waiting_for(f"a response to {WRITES} in each market"):
             return max(await asyncio.gather(*(times.first_since(since_s) for times in self.call_times.values())))
 
     async def failed_calls(self) -> Counter[str]:

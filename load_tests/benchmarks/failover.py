@@ -63,7 +63,7 @@ async def nats(busy: BusyCluster) -> AsyncIterator[None]:
     servers.kill(number)
     yield
     servers.respawn(number)
-    async with busy.waiting_for("the restarted NATS server"):
+    async with busy.cluster.waiting_for("the restarted NATS server"):
         while not await asyncio.to_thread(servers.is_healthy, number):
             await asyncio.sleep(SUPERVISE_S)
 
@@ -89,7 +89,7 @@ async def promotion(busy: BusyCluster) -> AsyncIterator[None]:
         await servers.promote()
         yield
     await busy.until_busy()
-    async with busy.waiting_for("the old primary to become a replica"):
+    async with busy.cluster.waiting_for("the old primary to become a replica"):
         await servers.replicate()
 
 

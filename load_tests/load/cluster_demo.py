@@ -29,7 +29,7 @@ from load_tests.load.demo.screen import LINE_EVERY_S
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.cluster import Heartbeats, LocalCluster, heartbeats, running_cluster
-from load_tests.load.processes.server import city_flags
+from load_tests.load.processes.server import ServerFailed, city_flags
 from load_tests.research.cities.city import CityPoint, GeneratedCity
 from services.cli import options
 from services.cli.failures import FAILED, reported
@@ -134,12 +134,7 @@ class Demonstration:
             flags = (*city_flags(city, "city", SPEED, cluster.folder / f"{name}.geojson"), "--solver-processes=1")
             starting += [cluster.add_worker(f"{name}-{number + 1}", [name], *flags) for number in range(WORKERS)]
         await asyncio.gather(*starting, *(cluster.add_edge(f"edge-{number + 1}") for number in range(2)))
-        await self._until_ready(*CITIES)
-
-    async def _until_ready(self, *cities: str) -> None:
-        """Wait until each city has a serving and a standby worker. On a busy machine, heartbeats are late."""
-        workers = self._workers
-        await workers.until(lambda: all(workers.worker_of(city) and workers.standbys_of(city) for city in cities))
+        await cluster.until_redundant(self._workers, *CITIES)
 
     async def run(self) -> None:
         """Play both cities, and disturb them: the first at a third of the time, the second at two thirds."""
@@ -172,14 +167,14 @@ class Demonstration:
         return CityRun(market_id, load, Prober(load.channels[0], wallet, *city.homes(rng, 2)))
 
     async def _kill_worker(self, run: CityRun) -> None:
-        await self._until_ready(run.market_id)
+        await self._cluster.until_redundant(self._workers, run.market_id)
         worker = self._workers.worker_of(run.market_id)
         self._report(f"killing {worker}, which serves {run.market_id}")
         self._cluster.workers[worker].kill()
         self._workers.forget(worker)
 
     async def _move(self, run: CityRun) -> None:
-        await self._until_ready(run.market_id)
+        await self._cluster.until_redundant(self._workers, run.market_id)
         target = self._workers.standbys_of(run.market_id)[0]
         moved = await move(self._workers.connection, run.market_id, target)
         self._report(f"moved {run.market_id} to {target}; the pause was {moved['pause_s'] * 1000:.0f} ms")
@@ -281,7 +276,7 @@ def demo(seconds: Seconds = 45.0, as_json: options.Json = False) -> None:
     The command starts three NATS servers, two edges, two workers for each city, and PostgreSQL. It reports what the
     people in both cities noticed.
     """
-    with reported():
+    with reported(ServerFailed):
         summary = asyncio.run(Screen(Console(stderr=as_json)).play(ClusterDemoSettings(seconds)))
     if as_json:
         print(json.dumps(summary))

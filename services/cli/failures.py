@@ -16,14 +16,16 @@ FAILED, USAGE, INTERRUPTED = 1, 2, 130
 
 
 @contextmanager
-def reported() -> Iterator[None]:
-    """End the command with a message and an exit code on an error that users can fix."""
+def reported(*failures: type[Exception]) -> Iterator[None]:
+    """End the command with a message and an exit code on an error that users can fix, or one of ``failures``."""
     try:
         yield
     except (typer.Exit, typer.Abort):
         raise
     except KeyboardInterrupt:
         raise typer.Exit(INTERRUPTED) from None
+    except failures as error:
+        fail(str(error), FAILED)
     except Exception as error:
         explanation = _explained(error)
         if explanation is None:

@@ -18,7 +18,7 @@ from nats.aio.msg import Msg
 from gig.v1 import bus_pb2 as pb
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.replication import ReplicatedPostgres
-from load_tests.load.processes.server import ServerProcess, data_directory
+from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory
 from services.cluster.bus import subjects
 from services.cluster.operations import serving, standing_by
 from services.edge.auth.issuing import development_issuer
@@ -27,6 +27,9 @@ from services.local.postgres import EmbeddedPostgres
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats, flush_all
 from services.runtime.settings import resolve
+
+# The most wall seconds of one wait for the cluster.
+WAIT_LIMIT_S = 150.0
 
 
 class LocalCluster:
@@ -44,6 +47,7 @@ class LocalCluster:
         self.edges: dict[str, ServerProcess] = {}
         self.workers: dict[str, ServerProcess] = {}
         self.replication: ReplicatedPostgres | None = None
+        self._stuck = ""
 
     @property
     def postgres(self) -> EmbeddedPostgres:
@@ -88,6 +92,23 @@ class LocalCluster:
         process = self.edges[name] = self._process("edge", name, self.folder, *flags)
         await process.start()
         return process
+
+    @asynccontextmanager
+    async def waiting_for(self, what: str) -> AsyncIterator[None]:
+        """Limit a wait to WAIT_LIMIT_S. Raises ServerFailed with the ends of all logs; later waits raise it at once."""
+        if self._stuck:
+            raise ServerFailed(self._stuck)
+        try:
+            async with asyncio.timeout(WAIT_LIMIT_S):
+                yield
+        except TimeoutError as error:
+            self._stuck = f"the cluster is stuck: waited {WAIT_LIMIT_S:g} s for {what}"
+            raise ServerFailed(f"{self._stuck}\n{self.tails()}") from error
+
+    async def until_redundant(self, workers: Heartbeats, *markets: str) -> None:
+        """Wait until a worker serves each of these markets, and another one stands by. Raises ServerFailed."""
+        async with self.waiting_for(f"a serving and a standby worker of {' and '.join(markets)}"):
+            await workers.until(lambda: all(workers.worker_of(one) and workers.standbys_of(one) for one in markets))
 
     async def stop(self) -> None:
         """Stop all processes, edges first. Raises ServerFailed if one does not shut down cleanly."""

@@ -87,7 +87,7 @@ async def test_markets_are_served_again_once_the_nats_servers_are_back(cluster: 
     for number in range(NATS_SERVERS):
         servers.kill(number)
     database = await asyncpg.connect(cluster.cluster.postgres.dsn)
-    async with cluster.waiting_for("the workers to give their markets up"):
+    async with cluster.cluster.waiting_for("the workers to give their markets up"):
         for market_id in MARKETS:
             while await database.fetch(query("lock_holder"), market_id):
                 pass
