@@ -27,11 +27,11 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
     async with (
         hand_market(pool, postgres, tmp_path, chosen) as market,
         AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as olu,
-        AsyncRiderClient(f"127.0.0.1:{market.port}", "shop", WALLET.token("client", "shop")) as shop,
+        AsyncRiderClient(f"127.0.0.1:{market.port}", "the.shop", WALLET.token("client", "the.shop")) as shop,
     ):
         bo = CourierClient(market.couriers, "bo")
         await bo.online(HERE)
-        job_id = (await market.jobs.PlaceJob(place_request("shop", HERE, collect_minor_units=100))).job.job_id
+        job_id = (await market.jobs.PlaceJob(place_request("the.shop", HERE, collect_minor_units=100))).job.job_id
         await market.round()
         await bo.accept((await bo.offer()).offer_id)
         (job,) = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).jobs
@@ -44,8 +44,8 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         rest = await olu.call(ListOpenAccountsRequest(page_token=first.next_page_token))
         listed = {(one.person_id, one.account): one for one in (*first.accounts, *rest.accounts)}
         assert {key: one.balance.minor_units for key, one in listed.items()} == {
-            ("shop", CLIENT): -money.fare_minor_units,
-            ("shop", CLIENT_CASH): 100,
+            ("the.shop", CLIENT): -money.fare_minor_units,
+            ("the.shop", CLIENT_CASH): 100,
             ("bo", COURIER): money.pay_minor_units,
             ("bo", COURIER_CASH): -100,
         }
@@ -68,12 +68,12 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         assert timedelta(days=28) <= wait <= timedelta(days=31)
         assert (await shop.account()).account.postponed_erasure == postponed
         (item,) = await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE)
-        assert item.sentence.startswith("Person shop has asked for erasure, and owes $")
-        await olu.call(payment_of(listed["shop", CLIENT_CASH]))
-        payment = payment_of(listed["shop", CLIENT], request_id="paid", reference="INV-1")
+        assert item.sentence.startswith("Person the.shop has asked for erasure, and owes $")
+        await olu.call(payment_of(listed["the.shop", CLIENT_CASH]))
+        payment = payment_of(listed["the.shop", CLIENT], request_id="paid", reference="INV-1")
         await olu.call(payment)
         assert [line.rule for line in (await shop.account()).transfers] == ["", "T-1", "INV-1"]
         assert (await shop.erase_my_data()).pseudonym
         assert await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
         await olu.call(payment)  # a repeated call
-        assert not any(b"shop" in event.SerializeToString() for event in await market.log())
+        assert not any(b"the.shop" in event.SerializeToString() for event in await market.log())

@@ -23,6 +23,8 @@ from tests.support.hosting import hosted, market_host
 from tests.support.kit import call_by, spec
 
 EVERY = 12
+# Tests search bytes for this id. Letters alone can occur in a random token.
+PERSON = "ann.client"
 
 
 async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
@@ -56,7 +58,7 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
     for _ in range(2):
         async with hosted(pool, name) as host:
             note = Command(
-                events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=("ann",))
+                events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(PERSON,))
             )
             await host.served.submit(note, lambda _market: None)
     before = host.market.snapshot().SerializeToString(deterministic=True)
@@ -73,18 +75,18 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
 
 
 async def with_a_client(pool: asyncpg.Pool, name: str, lives: int = 1) -> None:
-    """Serve a market to which ann is known, and leave a snapshot after each of its lives."""
+    """Serve a market to which PERSON is known, and leave a snapshot after each of its lives."""
     for life in range(lives):
         async with hosted(pool, name) as host:
             await host.served.submit(
-                Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=f"job-{life}"), Market.snapshot
+                Command(PlaceJobRequest(client_id=PERSON, spec=spec()), item_id=f"job-{life}"), Market.snapshot
             )
-            await host.served.submit(Command(CancelJobRequest(job_id=f"job-{life}", client_id="ann")), Market.snapshot)
+            await host.served.submit(Command(CancelJobRequest(job_id=f"job-{life}", client_id=PERSON)), Market.snapshot)
 
 
 async def erase(host: MarketHost, dsn: str) -> None:
     erasures = Erasures(host.erasure_parts, dsn)
-    await erasures.erase(call_by("ann", "e", method="TransparencyService/EraseMyData"), "ann")
+    await erasures.erase(call_by(PERSON, "e", method="TransparencyService/EraseMyData"), PERSON)
     await erasures.stop()
 
 
@@ -131,7 +133,7 @@ async def test_an_erasure_keeps_the_latest_usable_snapshot(pool, postgres, chang
     assert market.sequence > 0
     assert host.snapshots.sequence == market.sequence
     rows = await pool.fetch("SELECT body, measures FROM snapshot WHERE market_id = $1", name)
-    assert not any(b"ann" in zlib.decompress(part) for row in rows for part in row)
+    assert not any(PERSON.encode() in zlib.decompress(part) for row in rows for part in row)
 
 
 async def test_a_row_that_another_program_added_is_part_of_the_log(pool: asyncpg.Pool) -> None:
