@@ -52,7 +52,7 @@ async def test_a_cluster_reports_what_a_replica_lacked_and_leaves_the_old_primar
             cluster.add_edge("edge"),
             *(cluster.add_worker(name, [MARKET], *flags) for name in ("worker-1", "worker-2")),
         )
-        await workers.until(lambda: bool(workers.worker_of(MARKET) and workers.standbys_of(MARKET)))
+        await cluster.until_redundant(workers, MARKET)
         reader = await stack.enter_async_context(connected(ClusterSettings(nats=nats), "test", "feed"))
         messages = await stack.enter_async_context(aclosing(read_events(reader, filter_subjects([MARKET], []), 0)))
         channel = await stack.enter_async_context(grpc.aio.insecure_channel(cluster.target))
@@ -75,7 +75,7 @@ async def test_a_cluster_reports_what_a_replica_lacked_and_leaves_the_old_primar
         # The old primary accepts writes again. It is the first host of the next owner, and of a feed that starts now.
         await feed.end(kill=True)
         await stack.enter_async_context(gig(*feed_command))
-        await workers.until(lambda: bool(workers.worker_of(MARKET) and workers.standbys_of(MARKET)))
+        await cluster.until_redundant(workers, MARKET)
         await cluster.workers[workers.worker_of(MARKET)].stop()
         latest = await ann.place(RIDE)
         await published_until(messages, latest)
