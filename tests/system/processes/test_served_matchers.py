@@ -92,8 +92,9 @@ async def test_the_matcher_of_the_policy_chooses_and_every_explanation_names_it(
         assert "The operator's own algorithm mine:farthest chose" in decision.sentence
     request = pb.ExplainNoOfferRequest(courier_id="near-10", job_id=job_id)
     why = await transparency.ExplainNoOffer(request, metadata=caller("courier", "near-10"), timeout=60)
-    assert why.rounds[-1].verified
-    assert why.rounds[-1].sentence == "The operator's own algorithm mine:farthest chose another courier."
+    (lost,) = (one for one in why.rounds if one.round_sequence == offer.round_sequence)
+    assert lost.verified
+    assert lost.sentence == "The operator's own algorithm mine:farthest chose another courier."
 
 
 @pytest.mark.parametrize(

@@ -132,18 +132,22 @@ async def test_a_courier_learns_why_a_nearby_job_was_not_offered(jobs, transpare
     for answer in answers:
         assert answer.rounds_in_all == len(answer.rounds) >= 1
         assert all(one.verified for one in answer.rounds)
-    last_round = answers[0].rounds[-1]
+        assert answer.sentence.endswith(answer.rounds[-1].sentence)
+    # More rounds may have run while the offer was open.
+    lost, excluded, won = (
+        one for answer in answers for one in answer.rounds if one.round_sequence == offer.round_sequence
+    )
     mine = await listed(transparency, far.courier_id)
     assert [decision.kind for decision in mine] == [pb.DECISION_KIND_OFFER]
     assert mine[0].decision_id != offer.offer_id
     assert "Another courier was a better match" in mine[0].sentence
     assert {entry.name for entry in mine[0].inputs} >= {"cost", "cost_of_the_chosen", "cost.pickup_time"}
-    assert last_round.chosen_cost < last_round.cost == sum(term.cost for term in last_round.terms)
-    assert "Another courier was a better match" in last_round.sentence
-    assert "room" in answers[1].sentence or "vehicle" in answers[1].sentence
-    assert answers[1].rounds[-1].gate
-    assert answers[2].sentence == "The job was offered to you."
-    assert answers[2].rounds[-1].cost == last_round.chosen_cost
+    assert lost.chosen_cost < lost.cost == sum(term.cost for term in lost.terms)
+    assert "Another courier was a better match" in lost.sentence
+    assert "room" in excluded.sentence or "vehicle" in excluded.sentence
+    assert excluded.gate
+    assert won.sentence == "The job was offered to you."
+    assert won.cost == lost.chosen_cost
     await refused(
         transparency.ExplainNoOffer(
             pb.ExplainNoOfferRequest(courier_id=far.courier_id, job_id="nobodys"),
