@@ -6,6 +6,7 @@ import asyncio
 import os
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
+from importlib import import_module
 from multiprocessing.connection import wait
 from time import monotonic
 from typing import TypeVar
@@ -25,16 +26,22 @@ IDLE_LIMIT_S, MAX_CALLS = 60.0, 100
 START_LIMIT_S = 60.0
 
 
-def background_process() -> ProcessPool:
-    """Return a pool of one process with low priority."""
-    return ProcessPool(1, _lower_priority)
+def background_process(*modules: str) -> ProcessPool:
+    """Return a pool of one process with low priority.
+
+    ``modules``: what it imports before it lowers its priority. Later imports take many times as long on a busy core,
+    which is too long for a caller who waits.
+    """
+    return ProcessPool(1, _lower_priority, modules)
 
 
-def _lower_priority() -> None:
+def _lower_priority(*modules: str) -> None:
     """Restrict this process to spare time on the last core, so that it does not slow down calls and rounds."""
-    os.setpriority(os.PRIO_PROCESS, 0, max(NICENESS, os.getpriority(os.PRIO_PROCESS, 0)))
     if hasattr(os, "sched_setaffinity"):  # Linux only
         os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
+    for module in modules:
+        import_module(module)
+    os.setpriority(os.PRIO_PROCESS, 0, max(NICENESS, os.getpriority(os.PRIO_PROCESS, 0)))
 
 
 async def in_child(work: Callable[..., T], *arguments: object) -> T:
@@ -74,7 +81,7 @@ class WarmProcess:
         """
         async with self._turn:
             await asyncio.sleep(self._rests_until - monotonic())
-            pool, began = self._running_pool(), monotonic()
+            pool, began = self._running_pool(work.__module__), monotonic()
             try:
                 if self._calls == 1 and self._call_limit_s is not None:
                     # To receive the function, the process imports its module. On a busy machine that takes long.
@@ -97,14 +104,14 @@ class WarmProcess:
             self._pool.shutdown()
         self._pool = self._expiry = None
 
-    def _running_pool(self) -> ProcessPool:
+    def _running_pool(self, module: str) -> ProcessPool:
         """Return the pool, starting or restarting its process if needed."""
         if self._expiry is not None:
             self._expiry.cancel()
         if self._pool is not None and (self._calls >= self._most_calls or not _is_alive(self._pool)):
             self.close()
         if self._pool is None:
-            self._pool, self._calls = background_process(), 0
+            self._pool, self._calls = background_process(module), 0
         self._calls += 1
         return self._pool
 

@@ -28,7 +28,7 @@ def one_process() -> Iterator[None]:
         for server in (ServerProcess, LocalNats):
             patch.setattr(server, "start", _refuse)
         patch.setattr(ProcessPool, "submit", _submit_to_thread)
-        patch.setattr(warm_process, "_lower_priority", lambda: None)
+        patch.setattr(warm_process, "_lower_priority", lambda *_modules: None)
         for module in (warm_process, log_rewriting):
             patch.setattr(module, "REST", 0.0)
         yield

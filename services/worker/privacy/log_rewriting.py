@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable
 from concurrent.futures import Executor
 from dataclasses import dataclass
@@ -44,10 +45,6 @@ class Renamed:
 
     market: bytes
     measures: bytes
-
-
-def import_module() -> None:
-    """Do nothing. A call of this function makes the process import this module and its dependencies."""
 
 
 def search_log(dsn: str, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
@@ -112,9 +109,9 @@ async def rewrite_log(parts: ErasureParts, dsn: str, erased: Erased) -> int:
 
     Raises WrongState if the person is working or has an open review.
     """
-    with background_process() as process:
+    with background_process(__name__) as process:
         # Let the process finish its imports before this function takes the lock and measures the time of a search.
-        await asyncio.wrap_future(process.submit(import_module))
+        await asyncio.wrap_future(process.submit(os.getpid))
         # Wait until a snapshot in progress is saved, because it contains the name.
         async with parts.snapshots.lock, parts.served.database.pool.acquire() as connection:
             return await LogRewriting(parts, dsn, connection, process, erased).run()

@@ -7,6 +7,7 @@ import multiprocessing
 import os
 import signal
 from concurrent.futures import BrokenExecutor
+from contextlib import closing
 from multiprocessing.connection import wait
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from services.edge.limits.bulkheads import WAIT_LIMIT_S
 from services.runtime.warm_process import LONGEST_REST_S, NICENESS, WarmProcess, in_child, rest_s
 
 LIMIT_S = 60.0
+NICENESS_AT_IMPORT = os.nice(0)
 
 
 async def test_a_background_process_has_a_low_priority_and_ends_after_its_call() -> None:
@@ -41,6 +43,15 @@ async def test_a_warm_process_runs_several_tasks_at_a_low_priority() -> None:
         assert await process.run(os.getpid) == first
     finally:
         process.close()
+
+
+def niceness_at_import() -> int:
+    return NICENESS_AT_IMPORT
+
+
+async def test_a_warm_process_starts_at_the_priority_of_the_caller_who_waits() -> None:
+    with closing(WarmProcess()) as process:
+        assert await process.run(niceness_at_import) == os.nice(0)
 
 
 def open_and_wait(path: str) -> None:
