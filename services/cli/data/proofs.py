@@ -7,6 +7,7 @@ import json
 from dataclasses import asdict, dataclass
 from datetime import UTC
 from pathlib import Path
+from time import monotonic
 from typing import Annotated
 
 import aiohttp
@@ -33,6 +34,8 @@ from services.cli.output import print_table
 # Exit code of a witness that got no checkpoint, so that a script can tell an outage from a change.
 NO_CHECKPOINT = 3
 CALL_LIMIT_S = 60.0
+# For how many seconds to ask again. A server hashes new events only when somebody asks, which can outlast a call.
+RETRY_LIMIT_S = 600.0
 
 ProofFiles = Annotated[
     list[Path] | None,
@@ -241,12 +244,16 @@ def witness(
 async def _checkpoint_of(url: str, token: str, market: str, known_size: int) -> pb.GetCheckpointResponse:
     address = f"{url.rstrip('/')}/gig.v1.LogService/GetCheckpoint"
     headers = {"Authorization": f"Bearer {token.strip()}"} | ({"gig-market": market} if market else {})
+    deadline_s = monotonic() + RETRY_LIMIT_S
     try:
-        async with (
-            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(CALL_LIMIT_S), headers=headers) as session,
-            session.post(address, json={"knownSize": known_size}) as response,
-        ):
-            text = await response.text()
+        async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(CALL_LIMIT_S), headers=headers) as session:
+            while True:
+                async with session.post(address, json={"knownSize": known_size}) as response:
+                    text, pause = await response.text(), response.headers.get("Retry-After", "")
+                if response.ok or not pause.isdecimal() or not 0 < int(pause) < deadline_s - monotonic():
+                    break
+                warn(f"the server is busy: asking again in {pause} s")
+                await asyncio.sleep(int(pause))
         if response.ok:
             found = Parse(text, pb.GetCheckpointResponse(), ignore_unknown_fields=True)
             open_checkpoint(found.checkpoint, found.verifier_key)  # an unsigned response is no evidence of a change

@@ -217,6 +217,18 @@ async def test_a_witness_keeps_its_checkpoint_whatever_a_server_responds() -> No
     assert json.loads(Path("checkpoint.conflict.json").read_bytes())["checkpoint"] == restored["checkpoint"]
 
 
+@pytest.mark.parametrize(("pause", "code"), [("1", 0), ("3600", 3), ("0", 3), ("-1", 3), ("nan", 3)])
+async def test_a_witness_asks_again_if_the_pause_is_reasonable(pause: str, code: int) -> None:
+    responses = [web.Response(status=503, headers={"Retry-After": pause}), web.json_response(checkpoint_of(day()))]
+
+    async def respond(_request: web.BaseRequest) -> web.Response:
+        return responses.pop(0)
+
+    async with RawTestServer(respond) as server:
+        done = await asyncio.to_thread(gig, "log", "witness", str(server.make_url("/")), "--token", "t")
+    assert done.exit_code == code, done.stderr
+
+
 def test_only_the_log_of_a_replay_and_its_documents_say_that_they_are_simulated() -> None:
     replayed: list[Event] = []
     scenario = prepare_scenario(generated_day(5, 2, seed=5), policy.load("plain"), settings.load("fixed"), seed=1)

@@ -180,6 +180,24 @@ async def test_only_a_forgery_raises_a_warning_and_the_receipt_still_proves_the_
         assert "the log was changed" in (await platform.check("--proof", proof)).stderr
 
 
+async def test_a_phone_gets_its_receipt_after_slow_sealing(platform: Platform, browser: Browser) -> None:
+    async with (
+        phone_with(browser, platform.link("ed"), (40, 1)) as phone,
+        await open_pool(platform.databases.url, 1) as pool,
+        pool.acquire() as holder,
+    ):
+        await holder.execute("BEGIN; LOCK tree_leaf IN EXCLUSIVE MODE")
+        await platform.deliver(phone, 40)
+        await phone.page.goto("about:blank")
+        async with phone.page.expect_response(lambda one: "GetCheckpoint" in one.url and one.status == 503):
+            await phone.page.goto(f"{platform.url}/courier?market=paris")
+        # Each statement starts a check: allow no new one, and let the others fail.
+        await phone.page.route("**/GetStatement*", lambda route: route.abort())
+        await phone.page.evaluate("navigator.locks.request('/kept/paris/', () => {})")
+        async with phone.page.expect_response(lambda one: "GetReceipt" in one.url and one.ok):
+            await holder.execute("ROLLBACK")
+
+
 async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platform: Platform, browser: Browser) -> None:
     async with phone_with(browser, platform.link("di"), (30, 1)) as phone:
         await platform.deliver(phone, 30, cash=1250)

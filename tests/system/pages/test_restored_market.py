@@ -65,7 +65,8 @@ async def test_a_restore_is_named_and_a_courier_whom_it_signs_out_can_prove_the_
         await phone.page.goto(f"{site.url}/me")
         await expect(phone.page.locator("#save-receipt")).to_be_visible()
         await phone.page.goto("about:blank")
-        assert (await gig(*witness)).exit_code == 0
+        witnessed = await gig(*witness)
+        assert witnessed.exit_code == 0, witnessed.stderr
 
         await server.stop()
         shutil.rmtree(server.data_dir / "postgres")
@@ -73,7 +74,7 @@ async def test_a_restore_is_named_and_a_courier_whom_it_signs_out_can_prove_the_
         await server.start()
 
         warned = await gig(*witness)
-        assert (warned.exit_code, RESTORED in warned.stderr) == (1, True)
+        assert (warned.exit_code, RESTORED in warned.stderr) == (1, True), warned.stderr
         await phone.page.goto(f"{site.url}/courier")
         await expect(phone.page.locator("#no-access")).to_be_visible()
         await phone.page.keyboard.press("Escape")  # closes the dialog that asks for a sign-in

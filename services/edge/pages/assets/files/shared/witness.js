@@ -13,6 +13,7 @@ const KEPT_RECEIPTS = 100;
 // The server gives no receipt for more events.
 const RECEIPT_EVENTS = 2000;
 const CALL_MS = 20_000;
+const SEALING_PAUSE_MS = 10_000;
 // A server that gives statements but no proofs for this long has had time to hash its log.
 const REFUSAL_S = 86_400;
 // Fewer failures in a row can be chance, such as the last call of one shift and the first of the next.
@@ -126,9 +127,11 @@ export async function witness(statement) {
       await checkReceipt(log, statement);
       receipt = checked.agrees ? checked.receipt : null;
       log.refused = null;
-    } catch {
+    } catch (problem) {
       // A lost connection counts too: the server has just sent a statement, and could drop only these calls.
       log.refused = { first: log.refused?.first ?? now(), last: now(), count: (log.refused?.count ?? 0) + 1 };
+      if (JSON.stringify(problem.details)?.includes("LOG_BEING_SEALED"))
+        setTimeout(() => statement === latest && witness(statement), SEALING_PAUSE_MS);
     }
   };
   await withLog(check).catch(() => {}); // the browser may forbid storage
