@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import AsyncIterator
 
@@ -16,7 +17,7 @@ from services.runtime.logs import redact_error, redacted_traceback
 from tests.support.processes import exported_by
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
-from tests.system.faults.harness import FaultScenario, fault_scenario
+from tests.system.faults.harness import CONTINUE_LIMIT_S, FaultScenario, fault_scenario
 
 # Ids of people in the scenario, and coordinates in it that are precise enough to find a street.
 PEOPLE = re.compile(r"\b(courier-\d+|client-\d+|rider-\d+|kitchen-\d+|operator-\d+|ann-of-the-hills)\b")
@@ -33,7 +34,12 @@ async def errors_of(scenario: FaultScenario) -> list[str]:
     texts = []
     async with signed_channel(scenario.server.target, scenario.server.wallet) as channel:
         jobs, rights = job_rpc.JobServiceStub(channel), transparency_rpc.TransparencyServiceStub(channel)
-        placed = await jobs.PlaceJob(place_request("ann-of-the-hills", scenario.place))
+        request = place_request("ann-of-the-hills", scenario.place)
+        async with asyncio.timeout(CONTINUE_LIMIT_S):  # other tests kill this market's database
+            while await (placing := jobs.PlaceJob(request)).code() is grpc.StatusCode.UNAVAILABLE:
+                texts.append(f"{await placing.details()} {await placing.trailing_metadata()}")
+                await scenario.continues()
+        placed = await placing
         eve = scenario.server.wallet.client("eve")
         calls = [
             jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job.job_id), metadata=eve),
