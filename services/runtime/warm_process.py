@@ -84,7 +84,7 @@ class WarmProcess:
             pool, began = self._running_pool(work.__module__), monotonic()
             try:
                 if self._calls == 1 and self._call_limit_s is not None:
-                    # To receive the function, the process imports its module. On a busy machine that takes long.
+                    # Wait for the imports of the new process. On a busy machine they take long.
                     async with asyncio.timeout(START_LIMIT_S):
                         await asyncio.wrap_future(pool.submit(callable, work))
                 async with asyncio.timeout(self._call_limit_s):
