@@ -141,6 +141,7 @@ async def fault_scenario(
             await server.wait()
         if postgres is not None:
             postgres.stop()
+        print((folder / "server.log").read_text("utf-8", "replace"))  # pytest shows it after a failure
         shutil.rmtree(folder, ignore_errors=True)
 
 
