@@ -145,7 +145,7 @@ class NotApplied(MarketUnavailable):
 
 
 class TablesBehind(MarketUnavailable):
-    """The tables lost rows in a crash of the database, and must be written again from the log."""
+    """The tables lost rows in a failover of the database, and must be written again from the log."""
 
     def __init__(self, market_id: str, sequence: int) -> None:
         super().__init__("TABLES_BEHIND", f"the tables of market {market_id!r} have lost event {sequence}")

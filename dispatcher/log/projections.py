@@ -176,9 +176,7 @@ class Projections:
         Raises TablesBehind if the database has lost earlier rows or these events, and StaleWriter.
         """
         sequence = rows.sequence if complete_until is None else complete_until
-        # No need to wait for the disk: the sequence shows whether a crash has lost the rows.
-        settings = "SET LOCAL synchronous_commit = off" if sequence >= rows.sequence else ""
-        async with short_transaction(self._pool, settings) as connection:
+        async with short_transaction(self._pool) as connection:
             arguments = self._market_id, sequence, self.sequence, self._store.epoch, rows.sequence
             if await connection.execute(query("advance_projection"), *arguments) != "UPDATE 1":
                 with suppress(LogRewound):

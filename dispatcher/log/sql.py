@@ -64,14 +64,14 @@ async def transaction(connection: Connection, **options: Any) -> AsyncIterator[N
 
 
 @asynccontextmanager
-async def short_transaction(pool: asyncpg.Pool, settings: str = "") -> AsyncIterator[Connection]:
+async def short_transaction(pool: asyncpg.Pool) -> AsyncIterator[Connection]:
     """Begin a transaction that PostgreSQL ends if this process falls silent.
 
     Otherwise a process that loses its network would keep the locks of its rows until TCP gives up, which can take
-    hours. ``settings``: further SQL statements to begin with.
+    hours.
     """
     async with pool.acquire() as connection, transaction(connection):
-        await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'; {settings}")
+        await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'")
         yield connection
 
 

@@ -64,7 +64,7 @@ class Projector:
     If the database refuses the rows of an event, the projector reports that and writes the rows of the others. The
     sequence in the database stays before the event, so that the next load of the market writes the rows from the log.
 
-    ``on_lost_rows``: called at the end of ``run`` if a crash of the database has lost rows. The market must then load
+    ``on_lost_rows``: called at the end of ``run`` if a failover has lost rows. The market must then load
     its log again. ``backlog``: the events before the added ones. ``run`` first writes those that the tables lack.
     """
 

@@ -235,8 +235,8 @@ async def tabled(market: BrokenMarket) -> set[str]:
     return {row["job_id"] for row in rows}
 
 
-async def test_rows_lost_in_a_crash_of_the_database_are_written_again(pool) -> None:
-    """Rows are committed without waiting for the disk, so a crash can lose rows that the market has already read."""
+async def test_rows_lost_in_a_failover_are_written_again(pool) -> None:
+    """An asynchronous replica can lack rows that the market has already read."""
     async with broken_market(pool) as market:
         await market.place(JOBS - 1)
         assert await tabled(market) == ALL_JOBS - {f"j{JOBS - 1}"}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import AsyncIterator
 
@@ -17,7 +16,7 @@ from services.runtime.logs import redact_error, redacted_traceback
 from tests.support.processes import exported_by
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request
-from tests.system.faults.harness import CONTINUE_LIMIT_S, FaultScenario, fault_scenario
+from tests.system.faults.harness import FaultScenario, fault_scenario
 
 # Ids of people in the scenario, and coordinates in it that are precise enough to find a street.
 PEOPLE = re.compile(r"\b(courier-\d+|client-\d+|rider-\d+|kitchen-\d+|operator-\d+|ann-of-the-hills)\b")
@@ -34,12 +33,7 @@ async def errors_of(scenario: FaultScenario) -> list[str]:
     texts = []
     async with signed_channel(scenario.server.target, scenario.server.wallet) as channel:
         jobs, rights = job_rpc.JobServiceStub(channel), transparency_rpc.TransparencyServiceStub(channel)
-        request = place_request("ann-of-the-hills", scenario.place)
-        async with asyncio.timeout(CONTINUE_LIMIT_S):  # other tests kill this market's database
-            while await (placing := jobs.PlaceJob(request)).code() is grpc.StatusCode.UNAVAILABLE:
-                texts.append(f"{await placing.details()} {await placing.trailing_metadata()}")
-                await scenario.continues()
-        placed = await placing
+        placed = await jobs.PlaceJob(place_request("ann-of-the-hills", scenario.place))
         eve = scenario.server.wallet.client("eve")
         calls = [
             jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job.job_id), metadata=eve),
@@ -74,6 +68,7 @@ async def test_a_killed_postgresql_is_restarted_and_the_market_is_loaded_from_it
     # Another attempt follows while processes of the old PostgreSQL still hold its memory.
     assert scenario.output().count("starting it again") >= 2
     assert "Traceback" not in scenario.output()
+    assert "have lost event" not in scenario.output()
 
 
 async def test_logs_metrics_and_errors_contain_no_personal_data(scenario: FaultScenario) -> None:
