@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import itertools
 import json
@@ -488,6 +489,36 @@ async def test_notices_and_the_couriers_own_page_name_a_job_by_its_number(shift:
     await page.get_by_role("button", name=sentence).tap()
     await expect(page.get_by_role("dialog")).to_contain_text(sentence)
     await expect(page.get_by_role("dialog")).not_to_contain_text(job.job_id)
+
+
+# Collects in `tops` each distance below the hours at which decisions were shown. The hours change as time passes.
+WATCH_DECISIONS = """window.tops = new Set();
+new MutationObserver(() => {
+  const list = document.querySelector("#decisions:has(li)");
+  if (list) tops.add(list.offsetTop - document.querySelector("#pay-title").offsetTop);
+}).observe(document, { subtree: true, childList: true, attributes: true });"""
+
+
+@pytest.mark.parametrize("late", ["GetStatement", "GetReceipt", "GetStanding", "GetMyMeasures"])
+async def test_a_late_response_moves_no_decision_under_the_finger(shift: Shift, late: str) -> None:
+    phone, page, listed = shift.phone, shift.phone.page, asyncio.Event()
+    await shift.accepted()
+    await phone.do_next_stop()
+    await phone.do_next_stop()
+    await phone.all_sent()
+
+    async def after_the_decisions(route: Route) -> None:
+        await listed.wait()
+        await route.continue_()
+
+    await page.add_init_script(WATCH_DECISIONS)
+    await page.route(f"**/{late}", after_the_decisions)
+    async with page.expect_request_finished(lambda request: "ListDecisions" in request.url):
+        await page.get_by_role("link", name="Today").tap()
+    listed.set()
+    for part in ("#save-receipt", "#standing", "#floor", "#decisions li"):
+        await expect(page.locator(part).first).to_be_visible()
+    assert len(await page.evaluate("[...tops]")) == 1
 
 
 async def test_the_page_is_installable_and_says_what_keeps_it_from_working(shift: Shift) -> None:

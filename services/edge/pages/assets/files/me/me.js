@@ -104,13 +104,22 @@ async function loadStatement() {
   if (viewer.role === "courier") drawReceipt(statement);
 }
 
+const SIGNED = gettext(
+  "The server has signed these times and amounts. A saved receipt proves them, even if its records change.",
+);
+
+/** The first check can take seconds. Until then, the receipt is invisible and keeps its space. */
 async function drawReceipt(shown) {
+  if ($("receipt").hidden) {
+    $("receipt").style.visibility = "hidden";
+    $("receipt-text").textContent = SIGNED;
+    $("save-receipt").hidden = false;
+  }
+  $("receipt").hidden = !shown.lines && !shown.transfers;
   const receipt = await witness(shown);
   if (shown !== statement) return;
-  $("receipt").hidden = !shown.lines && !shown.transfers;
-  $("receipt-text").textContent = receipt
-    ? gettext("The server has signed these times and amounts. A saved receipt proves them, even if its records change.")
-    : gettext("This device has no valid receipt for these lines.");
+  $("receipt").style.visibility = "";
+  $("receipt-text").textContent = receipt ? SIGNED : gettext("This device has no valid receipt for these lines.");
   $("save-receipt").hidden = !receipt;
   $("save-receipt").onclick = () => saveProof("receipt", receipt);
 }
@@ -264,7 +273,6 @@ async function loadDecisions() {
   }
   for (const one of newest) decisions.delete(one.decisionId);
   decisions = new Map([...byId(newest), ...decisions]);
-  drawDecisions();
 }
 
 async function loadOlder() {
@@ -296,6 +304,7 @@ function contestForm(decisionId) {
       time: when(answerByTime),
     });
     await loadDecisions();
+    drawDecisions();
   });
   const form = el(
     "form",
@@ -375,6 +384,7 @@ async function load() {
   const problem = parts.find(({ status }) => status === "rejected")?.reason;
   if (problem) $("hours-text").textContent = problem.message;
   busy = false;
+  drawDecisions(); // last, because the parts above it would move its buttons during a tap
   if (again) {
     again = false;
     await load();
