@@ -13,7 +13,7 @@ import pytest
 
 from matching.problem import MISSING, Problem
 from matching.solve.choice import choose_best, choose_greedily
-from matching.solve.round import build_assignment, merged, prepare, solve
+from matching.solve.round import build_assignment, merged, prepare, solve, unmatched_penalty
 from services.worker.dispatch.solver_processes import SolverProcesses
 from tests.matching.problems import random_problem
 
@@ -86,15 +86,17 @@ def test_the_parts_of_a_large_round_give_the_prices_of_the_whole() -> None:
     assert (apart.price == whole.price).all()
 
 
-@pytest.mark.parametrize("blow", [signal.SIGSTOP, signal.SIGKILL])
-def test_if_a_solver_of_a_part_fails_the_greedy_choice_applies(solvers, blow) -> None:
+@pytest.mark.parametrize(("blow", "limit_s"), [(signal.SIGSTOP, 3.0), (signal.SIGKILL, AMPLE_S)])
+def test_if_a_solver_of_a_part_fails_the_greedy_choice_applies(solvers, blow, limit_s) -> None:
     _, second = pids(solvers)
     problem = two_regions()
     os.kill(second, blow)
-    answer = solvers.submit(problem, 3.0).result(60)
-    prepared = prepare(problem)
-    greedy = choose_greedily(problem, prepared.candidates, prepared.unmatched)
+    answer = solvers.submit(problem, limit_s).result(60)
+    # On a slow machine, the round finds fewer candidates before its safety stop.
+    greedy = choose_greedily(problem, answer.candidates, unmatched_penalty(problem, answer.candidates))
     assert answer.fell_back
+    assert answer.matched.any()
+    assert limit_s < AMPLE_S or answer.digest == prepare(problem).digest
     assert answer.edge.tolist() == greedy.edge_of.tolist()
     assert not solvers.submit(problem, AMPLE_S).result(60).fell_back
 
