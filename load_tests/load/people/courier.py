@@ -244,7 +244,7 @@ class CourierApp:
     async def _try_again(self) -> None:
         """Try to go online again: a courier with a restricted account still wants to work."""
         await self._run.clock.sleep_until(self._run.clock.seconds() + self._rng.uniform(*RETRY_S))
-        if not self._online and not self._leaving and self._stream.is_connected:
+        if not (self._online or self._leaving or self._going_online) and self._stream.is_connected:
             self._go_online()
 
     # --- jobs
@@ -356,6 +356,8 @@ class StreamRecord:
         is_after_shift = message.HasField("locations") and error.code is grpc.StatusCode.FAILED_PRECONDITION
         if is_after_shift or error.reason in OVERTAKEN:
             return  # A message can cross the end of its offer, job or shift on any machine.
+        if error.reason == "ACCOUNT_RESTRICTED":
+            return  # The run's reviewers restrict accounts, and their couriers try again on purpose.
         kind = KINDS.get(str(message.WhichOneof("message")), "message")
         self._run.tally.refusals[kind, without_ids(refusal.status.message)] += 1
 

@@ -11,18 +11,23 @@ import numpy as np
 import pytest
 
 from dispatcher import policy
+from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1.policy_pb2 import STANDING_LEVEL_RESTRICTED
 from load_tests.load.people.clock import MarketClock
 from load_tests.load.people.courier import CourierApp, StreamRecord
 from load_tests.load.people.run_context import EAGER_HABITS, RunContext
 from load_tests.research.cities.city import GeneratedCity
 from services.calls.errors import status_of
 from services.client import AsyncRiderClient, Job, Server, ride
+from tests.dispatcher.market.reviews.helpers import decide
 from tests.support.hand_market import HandMarket, hand_market
+from tests.support.kit import Bench
 from tests.support.signing import WALLET
 
 HERE, FAR = (40.75, -73.98), (40.85, -73.90)
@@ -94,3 +99,15 @@ async def test_a_late_answer_is_a_problem_and_one_to_a_withdrawn_offer_is_not(ru
     for error in (WrongState("OFFER_WITHDRAWN", "withdrawn"), WrongState("OFFER_TIMED_OUT", "late")):
         StreamRecord(run, "bo").refused(answer, courier_pb.Refusal(status=status_of(error)))
     assert run.tally.refusals == {("offer answer", "late"): 1}
+
+
+async def test_it_is_no_problem_that_a_restricted_courier_cannot_go_online(run) -> None:
+    bench = Bench()
+    bench.assign()
+    bench.do(Command(oversight_pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
+    decide(bench, next(iter(queries.reviews(bench.market))), level=STANDING_LEVEL_RESTRICTED)
+    with pytest.raises(WrongState, match="restricted") as refused:
+        bench.online("bo")
+    online = courier_pb.ConnectRequest(go_online=courier_pb.GoOnline())
+    StreamRecord(run, "bo").refused(online, courier_pb.Refusal(status=status_of(refused.value)))
+    assert not run.tally.refusals
