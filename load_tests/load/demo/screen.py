@@ -221,7 +221,7 @@ def lines(result: DemoResult, summary: Mapping[str, Any]) -> Iterator[tuple[str,
     yield from _delay("Rides", "request", result.delays.of("ride"))
     yield from _delay("Deliveries", "ready", result.delays.of("delivery"))
     yield from _arrival(summary["eta"]["pickup"])
-    yield "Money", f"Clients paid {money(market.fares)}; couriers earned {money(market.pay)}"
+    yield "Money", f"Clients paid {money(market.fares)}; couriers earned {money(market.pay)} (without tips)"
     yield from _decisions(market)
     yield from _problems(result)
 
