@@ -144,6 +144,19 @@ def dollars(minor_units: int) -> str:
     return f"${minor_units / 100:.2f}"
 
 
+async def test_the_menu_stays_on_a_narrow_phone_whatever_the_bar_says(shift: Shift) -> None:
+    page = shift.phone.page
+    await shift.phone.go_online()
+    edge_of_menu = """([pay, status]) => {
+      document.querySelector("#earnings strong").textContent = pay;
+      document.querySelector("#connection").textContent = status;
+      return document.querySelector("#open-menu").getBoundingClientRect().right;
+    }"""
+    for width, *texts in itertools.product((320, 360), ("$14.45", "$1,234.50"), ("connected", "keine Verbindung")):
+        await page.set_viewport_size({"width": width, "height": 800})
+        assert await page.evaluate(edge_of_menu, texts) <= width
+
+
 async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shift: Shift) -> None:
     phone, page = shift.phone, shift.phone.page
     await expect(page.get_by_text("Browsers stop sending your position")).to_be_visible()

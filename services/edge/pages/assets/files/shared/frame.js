@@ -61,7 +61,7 @@ export function addMenu() {
       el(
         "div",
         { class: "bar-end" },
-        el("span", { id: "connection", role: "status" }),
+        el("div", { class: "bar-status" }, el("span", { id: "connection", role: "status" })),
         iconButton("menu", gettext("Menu"), null, { id: "open-menu", popovertarget: "menu" }),
         el(
           "div",
