@@ -86,9 +86,13 @@ def delete_replaced(folder: Path, market_id: str) -> None:
 
 def last_event_of(part: Part) -> events_pb.Event:
     """Return the last event of a file. Raise LogFileError if the file is damaged or does not match its name."""
-    event = last_event(part.path)
+    remedy = "Replace this file with a good copy, or back up into a new folder"
+    try:
+        event = last_event(part.path)
+    except LogFileError as error:
+        raise LogFileError(f"{error}. {remedy}") from error
     if event.sequence != part.last:
-        raise LogFileError(f"{part.path}: ends with event {event.sequence}, not {part.last}")
+        raise LogFileError(f"{part.path}: ends with event {event.sequence}, not {part.last}. {remedy}")
     return event
 
 
@@ -114,6 +118,8 @@ async def write_part(
     name once it is complete and on disk.
     """
     unfinished = folder / f".{market_id}.unfinished.gz"
+    unfinished.unlink(missing_ok=True)
+    unfinished.touch(0o600)  # it holds personal data and the market's secret
     last = after
     with open_log(unfinished, "wb") as file:
         async for event in events:

@@ -66,8 +66,9 @@ async def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_
     """Write the whole log of a market to a file. The server may be running."""
     names = _pseudonyms(pseudonymise)
     async with log_as_of_now(settings) as log:
-        events = 0
-        with progress("exporting", await length_of(log)) as report, open_log(out, "wb") as file:
+        events, length = 0, await length_of(log)
+        out.touch(0o600)  # it can hold personal data and the market's secret
+        with progress("exporting", length) as report, open_log(out, "wb") as file:
             async for event in log.read():
                 write_event(file, event if names is None else names.rewrite(event))
                 events += 1

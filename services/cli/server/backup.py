@@ -55,8 +55,14 @@ def backup(
     events and replaces the earlier files. They stay until you delete them. The server may be running. The backup holds
     the log only: keep copies of keys, settings, zone files and maps yourself, and of the tables of photos, signatures,
     webhooks and push subscriptions.
+
+    Each run reads all files that a restore needs. If one is damaged, the exit code is 1.
     """
     last, part, replaces = asyncio.run(_backup(folder, settings))
+    # After writing, so that new events are saved even if an old file is damaged.
+    with progress("checking", last, every=1) as report:
+        for needed in parts_of(folder, settings.only_market):
+            report(last_event_of(needed).sequence)
     replaced = backups.replaced_in(folder, settings.only_market)
     if delete_replaced:
         backups.delete_replaced(folder, settings.only_market)

@@ -165,6 +165,34 @@ async def test_a_restore_refuses_an_existing_market_and_a_damaged_backup(scratch
     assert "holds no backup" in (await run("restore", str(scratch / "empty"), "--data-dir", str(copy))).stderr
 
 
+async def test_a_backup_fails_while_any_of_its_files_is_damaged(scratch, postgres, pool) -> None:
+    command = "backup", str(scratch), "--market", "decayed", "--database-url", postgres.dsn
+    bench, store = Bench(), LogStore(pool, "decayed")
+    bench.assign()
+    await store.acquire()
+    for events in (bench.log[:2], bench.log[2:4], bench.log[4:-1]):
+        await store.append(events)
+        await done(*command)
+    await store.append(bench.log[-1:])
+    for part in parts_of(scratch):
+        whole = part.path.read_bytes()
+        for damaged in (b"", whole[:-1], whole[:-20] + bytes([whole[-20] ^ 0xFF]) + whole[-19:]):
+            part.path.write_bytes(damaged)
+            failed = await run(*command)
+            assert failed.exit_code == 1
+            assert part.path.name in failed.stderr
+            assert "back up into a new folder" in failed.stderr
+        part.path.write_bytes(whole)
+    assert (await done(*command))["added"] == 0, "the first failed run has saved the new event"
+
+
+async def test_only_their_owner_can_read_backups_and_exports(scratch, server) -> None:
+    (scratch / ".main.unfinished.gz").touch(0o644)
+    await done("backup", str(scratch), "--data-dir", str(server.data_dir))
+    await done("log", "export", str(scratch / "export.log.gz"), "--data-dir", str(server.data_dir))
+    assert [file.stat().st_mode & 0o777 for file in scratch.glob("*.log.gz")] == [0o600, 0o600]
+
+
 async def test_only_one_backup_at_a_time_writes_to_a_folder(scratch, server) -> None:
     backup = scratch / "backup"
     with locked(backup, "main"):
