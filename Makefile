@@ -31,6 +31,8 @@ test-full: setup
 # The other tests. Those that need Chromium, Prometheus or PgBouncer are skipped without it.
 # A cluster under load runs alone: it takes a worker that other tests keep from the processors for a failed one.
 ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
+# So does a calibration: it needs a minute of processor time, and beside other tests it can exceed its time limit.
+ALONE += tests/system/research/test_calibrated_city.py
 test-system: $(VENV)/.system
 	$(VENV)/bin/pytest tests/system $(ALONE:%=--ignore %)
 	$(VENV)/bin/pytest -n 0 $(ALONE)
