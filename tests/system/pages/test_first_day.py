@@ -28,6 +28,8 @@ from tests.system.pages.desk import act, confirm
 from tests.system.pages.phone import Phone, phone_with
 
 SHOP, DOORS, CASH = "Cedar Street 5", [*ADDRESSES][1::2], Decimal("12.50")
+# These days need offers of several jobs. A round that runs out of time on a busy machine may offer only one.
+ROUNDS = 'batch_window = "1s"\nsolve_limit = "60s"'
 
 
 async def press(within: Page | Locator, name: str) -> None:
@@ -118,7 +120,7 @@ async def settle_month(desk: Page, folder: MarketFolder) -> None:
 
 async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
     async with new_market() as folder, await browser.new_context(viewport={"width": 1440, "height": 900}) as office:
-        folder.edit("policy.toml", 'batch_window = "10s"', 'batch_window = "1s"')
+        folder.edit("policy.toml", 'batch_window = "10s"', ROUNDS)
         await folder.server.start()
         office.set_default_timeout(PATIENCE)
         desk, faults = await office.new_page(), []
@@ -273,7 +275,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket(browser
         await browser.new_page() as shop,
         await browser.new_page() as recipient,
     ):
-        folder.edit("policy.toml", 'batch_window = "10s"', 'batch_window = "1s"')
+        folder.edit("policy.toml", 'batch_window = "10s"', ROUNDS)
         folder.edit("policy.toml", 'contact_limit = "60s"', 'contact_limit = "5s"')
         folder.edit("gig.toml", "# public_url", "allow_private_endpoints = true\n# public_url")
         await folder.server.start()
