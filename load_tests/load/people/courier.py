@@ -135,8 +135,7 @@ class CourierApp:
     def welcomed(self, welcome: pb.Welcome) -> None:
         """Go online unless the market already considers the courier online, and continue the plan."""
         self._online = welcome.HasField("courier") and welcome.courier.state != pb.COURIER_STATE_OFFLINE
-        if not (self._online or self._leaving or self._going_online):
-            self._go_online()
+        self._go_online()
         for job in welcome.jobs:
             self._update_job(job)
         self._update_plan(welcome.courier)
@@ -187,6 +186,9 @@ class CourierApp:
         self._record.sent(message, due_s)
 
     def _go_online(self) -> None:
+        """Ask to go online, unless the courier is online, has already asked, or is leaving."""
+        if self._online or self._leaving or self._going_online:
+            return
         latitude, longitude = self._drive.at(self._run.clock.seconds())
         position = types_pb.Position(latitude=latitude, longitude=longitude)
         profile = pb.CourierProfile(vehicle_type=self._vehicle, skills=self._run.skills)
@@ -244,7 +246,7 @@ class CourierApp:
     async def _try_again(self) -> None:
         """Try to go online again: a courier with a restricted account still wants to work."""
         await self._run.clock.sleep_until(self._run.clock.seconds() + self._rng.uniform(*RETRY_S))
-        if not (self._online or self._leaving or self._going_online) and self._stream.is_connected:
+        if self._stream.is_connected:
             self._go_online()
 
     # --- jobs
