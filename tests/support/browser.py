@@ -8,10 +8,13 @@ from contextlib import asynccontextmanager
 from typing import Literal
 
 from axe_playwright_python.async_playwright import Axe
-from playwright.async_api import Browser, Page, async_playwright
+from playwright.async_api import Browser, Page, async_playwright, expect
 
 from tests.support.tools import require_program
 
+# Time limit of each action and assertion, in milliseconds. On a busy machine a page takes many seconds.
+PATIENCE = 120_000
+expect.set_options(timeout=PATIENCE)
 # The browser itself makes no network requests.
 FLAGS = (
     *("--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"),
@@ -33,6 +36,7 @@ async def running_browser() -> AsyncIterator[Browser]:
     program = require_program("chromium")
     async with async_playwright() as playwright:
         browser = await playwright.chromium.launch(executable_path=program, args=FLAGS)
+        browser.on("context", lambda context: context.set_default_timeout(PATIENCE))
         yield browser
         await browser.close()
 

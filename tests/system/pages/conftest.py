@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from playwright.async_api import Browser, CDPSession, ConsoleMessage, Page, ViewportSize, expect
+from playwright.async_api import Browser, CDPSession, ConsoleMessage, Page, ViewportSize
 
 from load_tests.load.demo.demonstration import Demonstration, DemoSettings
 from load_tests.load.processes.server import ServerProcess, data_directory
@@ -22,9 +22,6 @@ from tests.support.map_tiles import write_tiles
 from tests.system.pages.desk import Desk
 
 SPEED, COURIERS, JOBS_PER_MINUTE = 60, 16, 1.0
-# Time limit in milliseconds. On a busy machine a page takes many seconds.
-PATIENCE = 120_000
-expect.set_options(timeout=PATIENCE)
 VIEWPORT: ViewportSize = {"width": 1300, "height": 900}
 # Most of the CPU time of a page goes into drawing its map and its charts.
 LARGE_LIBRARIES = ["*/maplibre-gl.js", "*/plotly.min.js"]
@@ -94,7 +91,6 @@ class Seen:
 async def tab(browser: Browser) -> AsyncIterator[tuple[Page, CDPSession]]:
     """Share one page, which compiles the scripts only once. It cannot load the large libraries."""
     async with await browser.new_context(viewport=VIEWPORT) as context:
-        context.set_default_timeout(PATIENCE)
         page = await context.new_page()
         # Unlike a route of Playwright, this leaves the browser's cache on.
         devtools = await context.new_cdp_session(page)

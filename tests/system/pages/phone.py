@@ -9,8 +9,6 @@ from contextlib import asynccontextmanager
 from PIL import Image
 from playwright.async_api import Browser, Locator, Page, expect
 
-from tests.system.pages.conftest import PATIENCE
-
 Position = tuple[float, float]
 ANDROID = "Mozilla/5.0 (Linux; Android 15) AppleWebKit/537.36 Chrome/140.0.0.0 Mobile Safari/537.36"
 PHOTO_SIZE = (4000, 3000)
@@ -118,7 +116,6 @@ async def phone_with(browser: Browser, invitation: str, position: Position) -> A
         permissions=["geolocation"],
         geolocation={"latitude": position[0], "longitude": position[1]},
     ) as context:
-        context.set_default_timeout(PATIENCE)
         page, faults = await context.new_page(), []
         page.on("pageerror", lambda fault: faults.append(fault.stack or str(fault)))
         await page.goto(invitation)

@@ -20,7 +20,6 @@ from tests.support.browser import check_accessible
 from tests.support.kit import spec
 from tests.support.stream import CourierClient
 from tests.support.translations import ENGLISH_WORDS
-from tests.system.pages.conftest import PATIENCE
 from tests.system.pages.desk import Desk, act, job_row, running_desk
 from tests.system.pages.maps import shown
 
@@ -287,7 +286,6 @@ async def test_every_tab_is_accessible_and_fits_a_phone(desk, screen, jobs) -> N
 
 async def test_the_desk_speaks_the_language_of_the_browser(desk, browser: Browser, jobs) -> None:
     async with await browser.new_context(locale="fr-FR", viewport={"width": 1440, "height": 900}) as context:
-        context.set_default_timeout(PATIENCE)
         await context.route("**/maplibre-gl.js", lambda route: route.abort())
         page = await context.new_page()
         token = desk.process.wallet.token("operator", "ann")

@@ -23,7 +23,6 @@ from tests.support.market_folder import MarketFolder, new_market
 from tests.support.push_service import PushService, push_service, show
 from tests.support.receiving import HANG, Receiver, accept, receiving
 from tests.support.street_maps import ADDRESSES
-from tests.system.pages.conftest import PATIENCE
 from tests.system.pages.desk import act, confirm
 from tests.system.pages.phone import Phone, phone_with
 
@@ -122,7 +121,6 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
     async with new_market() as folder, await browser.new_context(viewport={"width": 1440, "height": 900}) as office:
         folder.edit("policy.toml", 'batch_window = "10s"', ROUNDS)
         await folder.server.start()
-        office.set_default_timeout(PATIENCE)
         desk, faults = await office.new_page(), []
         desk.on("pageerror", lambda fault: faults.append(fault.stack))
         await desk.goto(folder.links()[-1])
@@ -166,7 +164,7 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             await expect(desk.locator("#subject-head")).to_contain_text("en route to pickup")
             await phone.regain_network()
             await expect(desk.locator("#subject-head")).to_contain_text("completed")
-            await recipient.get_by_role("radio", name="5 stars").check(timeout=PATIENCE)
+            await recipient.get_by_role("radio", name="5 stars").check()
             await press(recipient, "Send rating")
             await expect(recipient.locator("#thanks")).to_have_text("Thank you for your rating.")
 
@@ -281,7 +279,6 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket(browser
         await folder.server.start()
         faults = []
         for page in (desk, shop, recipient):
-            page.set_default_timeout(PATIENCE)
             page.on("pageerror", lambda fault: faults.append(fault.stack))
             await page.route("**/maplibre-gl.js", lambda route: route.abort())
         await desk.goto(folder.links()[-1])

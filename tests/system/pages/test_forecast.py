@@ -9,7 +9,6 @@ from playwright.async_api import Browser, expect
 
 from tests.support.browser import check_accessible
 from tests.system.pages.charts import drawn
-from tests.system.pages.conftest import PATIENCE
 from tests.system.pages.desk import IN_ZONE, TIME_ZONE, ZONE, Desk, running_desk
 
 pytestmark = pytest.mark.usefixtures("browser")
@@ -26,7 +25,6 @@ async def desk() -> AsyncIterator[Desk]:
 
 async def test_the_desk_shows_jobs_and_couriers_of_each_hour(desk: Desk, browser: Browser) -> None:
     async with await browser.new_context() as context:
-        context.set_default_timeout(PATIENCE)
         page = await context.new_page()
         await desk.open(page, "?tab=measures")
         await expect(page.locator("#forecast-text")).to_contain_text("90 % of jobs get a courier within 5 min")
@@ -39,7 +37,6 @@ async def test_the_desk_shows_jobs_and_couriers_of_each_hour(desk: Desk, browser
 
 async def test_a_free_courier_gets_advice_with_its_reason_in_their_language(desk: Desk, browser: Browser) -> None:
     async with await browser.new_context(locale="de-DE", viewport={"width": 390, "height": 800}) as context:
-        context.set_default_timeout(PATIENCE)
         await context.route("**/plotly.min.js", lambda route: route.abort())
         page = await context.new_page()
         ask, advice = page.locator("#ask-advice"), page.locator("#advice")

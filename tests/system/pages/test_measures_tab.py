@@ -11,7 +11,7 @@ from playwright.async_api import Browser, Locator, Page, expect
 from load_tests.research.cities.city import GeneratedCity
 from tests.support.browser import check_accessible
 from tests.system.pages.charts import drawn
-from tests.system.pages.conftest import PATIENCE, DemoServer, Seen, serving
+from tests.system.pages.conftest import DemoServer, Seen, serving
 from tests.system.pages.maps import shown
 
 pytestmark = pytest.mark.usefixtures("browser")
@@ -31,13 +31,13 @@ async def open_family(page: Page, family: str) -> Locator:
 
 async def sequence(page: Page) -> int:
     """Return the sequence number of the last picture."""
-    await expect(page.locator("body")).to_have_attribute("data-sequence", re.compile(r"\d+"), timeout=PATIENCE)
+    await expect(page.locator("body")).to_have_attribute("data-sequence", re.compile(r"\d+"))
     return int(await page.evaluate("document.body.dataset.sequence"))
 
 
 async def moved_on(page: Page, before: int) -> None:
     """Wait for a new event. A restart is also an event."""
-    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(before), timeout=PATIENCE)
+    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(before))
     assert await sequence(page) > before
 
 
@@ -94,7 +94,7 @@ async def test_an_operator_opens_a_decision_to_its_reason_by_keyboard(demo: Demo
     await arrive(seen.page, demo, demo.signed_in("operator", "ann"))
     await seen.page.get_by_label("Kind of decision").select_option("offer")
     offer = seen.page.locator("#decisions button").first
-    await offer.wait_for(timeout=PATIENCE)
+    await offer.wait_for()
     await offer.focus()
     await seen.page.keyboard.press("Enter")
     dialog = seen.page.get_by_role("dialog")
@@ -112,7 +112,7 @@ async def test_a_decision_opens_at_its_beginning_also_the_second_time(demo: Demo
     dialog = seen.page.locator("#decision")
     for height in (400, 400, 900, 900):
         await seen.page.set_viewport_size({"width": 1300, "height": height})
-        await seen.page.locator("#decisions button").first.click(timeout=PATIENCE)
+        await seen.page.locator("#decisions button").first.click()
         await expect(dialog).to_contain_text("Cost of this pair")
         assert await dialog.evaluate("box => box.scrollTop") == 0
         await expect(dialog.get_by_role("heading")).to_be_focused()
@@ -152,8 +152,8 @@ async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_
     await seen.page.set_viewport_size({"width": 390, "height": 844})
     signed_in = demo.signed_in("courier", "courier-1") if path == "/me" else ""
     await seen.page.goto(f"{demo.url}{path}{signed_in}")
-    await expect(seen.page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
-    await seen.page.locator("#decisions button").first.wait_for(timeout=PATIENCE)
+    await expect(seen.page.locator("#connection")).to_have_text("live")
+    await seen.page.locator("#decisions button").first.wait_for()
     assert await seen.page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "nothing hangs out"
     if path == "/me":
         await expect(seen.page.locator("#measures td.number").first).to_have_css("overflow-wrap", "normal")
@@ -189,8 +189,8 @@ async def test_the_page_turns_red_if_the_server_hangs_without_an_error(demo: Dem
         page = await context.new_page()
         await page.clock.install()
         await page.route("**/WatchPublicPicture", lambda _route: None)
-        async with page.expect_request("**/WatchPublicPicture", timeout=PATIENCE):
-            await page.goto(demo.url, timeout=PATIENCE)
+        async with page.expect_request("**/WatchPublicPicture"):
+            await page.goto(demo.url)
         await page.clock.fast_forward(30_000)
         assert await page.locator("#state").inner_text() == "no data from the server"
         assert "No data from the server" in await page.title()

@@ -13,7 +13,7 @@ from playwright.async_api import Route, expect
 from dispatcher.core import money
 from dispatcher.core.money import DIGITS, digits_of
 from tests.support.amounts import number
-from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.test_worker_page import ME
 
 pytestmark = [pytest.mark.xdist_group("pages"), pytest.mark.usefixtures("browser")]
@@ -75,9 +75,9 @@ async def test_amounts_that_no_double_holds_are_shown_to_the_last_digit(demo: De
     await change_answers(seen, demo, "TransparencyService/GetMyMeasures", enlarge_top_up)
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     text = money.text(LARGE, "USD")
-    await expect(seen.page.locator("#pay-figures dd").first).to_have_text(text, timeout=PATIENCE)
+    await expect(seen.page.locator("#pay-figures dd").first).to_have_text(text)
     await expect(seen.page.locator("#floor")).to_contain_text(f"have added {text} so far")
-    await expect(seen.page.locator("#pay-lines tbody tr").first).to_be_attached(timeout=PATIENCE)
+    await expect(seen.page.locator("#pay-lines tbody tr").first).to_be_attached()
     lines = await seen.page.locator("#pay-lines tbody td:last-child").all_text_contents()
     assert lines
     assert set(lines) == {text}
@@ -111,7 +111,7 @@ async def test_pay_an_hour_is_shown_only_for_a_minute_or_more(
 
     await change_answers(seen, demo, "PayService/GetStatement", shorten)
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
-    await expect(seen.page.locator("#pay-figures dd")).to_have_count(5, timeout=PATIENCE)
+    await expect(seen.page.locator("#pay-figures dd")).to_have_count(5)
     assert (await seen.page.locator("#pay-figures dd").all_text_contents())[3:] == shown
 
 
@@ -128,9 +128,9 @@ async def test_a_price_is_shown_with_the_digits_that_came_with_it(demo: DemoServ
     dialog, shown = seen.page.get_by_role("dialog"), ""
     for code in currencies:
         async with seen.page.expect_response("**/ExplainDecision"):
-            await seen.page.locator("#decisions button", has_text="Your pay is").first.click(timeout=PATIENCE)
+            await seen.page.locator("#decisions button", has_text="Your pay is").first.click()
         total = dialog.locator("#decision-body table", has_text="Pay").locator("tbody tr").last.locator("td").last
-        await expect(total).not_to_have_text(shown, timeout=PATIENCE)
+        await expect(total).not_to_have_text(shown)
         shown = await total.inner_text()
         assert number(shown) == number(money.text(LARGE, code))
         await seen.page.keyboard.press("Escape")
@@ -141,7 +141,7 @@ async def test_the_service_sends_digits_with_each_amount_of_a_decision(demo: Dem
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     async with seen.page.expect_response("**/ExplainDecision") as answered:
         offer = seen.page.locator("#decisions button", has_text="from the pickup").first
-        await offer.click(timeout=PATIENCE)
+        await offer.click()
     decision = (await (await answered.value).json())["decision"]
     (pay,) = (one for one in decision["inputs"] if one["name"] == "pay")
     assert pay["amount"] == decision["offer"]["pay"]

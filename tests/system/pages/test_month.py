@@ -12,7 +12,6 @@ from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from services.client import AsyncOperatorClient
 from tests.support.browser import check_accessible
-from tests.system.pages.conftest import PATIENCE
 from tests.system.pages.desk import POLICY, act, confirm, running_desk
 
 HERE = (20.0, 30.0)
@@ -25,7 +24,6 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         AsyncOperatorClient(desk.process.target, "olu", desk.process.wallet.token("operator", "olu")) as olu,
         await browser.new_context() as context,
     ):
-        context.set_default_timeout(PATIENCE)
         page, bo = await context.new_page(), await desk.courier("bo", HERE)
         await olu.call(SetProfileRequest(person_id="bakery", display_name="Boulangerie"))
 
@@ -86,7 +84,6 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
         running_desk("--policy", str(tmp_path / "accounts.toml")) as desk,
         await browser.new_context() as context,
     ):
-        context.set_default_timeout(PATIENCE)
         page, bo = await context.new_page(), await desk.courier("bo", HERE)
         job, offer = await desk.job("bakery", HERE, collect_minor_units=3500), await bo.offer()
         await bo.accept(offer.offer_id)

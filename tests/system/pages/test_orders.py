@@ -31,7 +31,6 @@ from services.spreadsheets.orders import read_orders
 from tests.support.addresses import ALDOSA, BIXES, beside, write_villages
 from tests.support.browser import check_accessible
 from tests.support.receiving import accept, receiving
-from tests.system.pages.conftest import PATIENCE
 
 
 @dataclass
@@ -74,7 +73,6 @@ async def served(tmp_path_factory) -> AsyncIterator[tuple[ServerProcess, AsyncOp
 @pytest.fixture
 async def visit(browser: Browser, served) -> AsyncIterator[Visit]:
     async with await browser.new_context(viewport={"width": 1440, "height": 900}) as context:
-        context.set_default_timeout(PATIENCE)
         page, faults = await context.new_page(), []
         page.on("pageerror", lambda fault: faults.append(str(fault)))
         yield Visit(page, *served)

@@ -20,7 +20,7 @@ from services.client import AsyncOperatorClient
 from services.reports import files
 from tests.support.browser import check_accessible
 from tests.support.translations import ENGLISH_WORDS
-from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.desk import Desk, running_desk
 
 pytestmark = pytest.mark.usefixtures("browser")
@@ -71,7 +71,6 @@ async def test_a_courier_reads_the_rules_and_above_all_else_what_will_change(
     await check_accessible(screen)
 
     async with await browser.new_context(locale="de-DE") as context:
-        context.set_default_timeout(PATIENCE)
         await context.route("**/plotly.min.js", lambda route: route.abort())  # it takes seconds to compile
         page = await context.new_page()
         await page.goto(address)
@@ -90,7 +89,6 @@ async def test_a_representative_whom_the_desk_invites_lands_on_a_page_that_works
     link = await dialog.get_by_label("Link", exact=True).input_value()
 
     async with await screen.context.browser.new_context() as context:
-        context.set_default_timeout(PATIENCE)
         page, statuses = await context.new_page(), []
         page.on("response", lambda response: statuses.append(response.status))
         await page.goto(link)

@@ -24,9 +24,8 @@ from services.cli.main import app
 from services.client import AsyncRiderClient, Retries, Server, delivery, place
 from services.local.nats import free_port
 from services.local.postgres import EmbeddedPostgres
-from tests.support.browser import check_accessible
+from tests.support.browser import PATIENCE, check_accessible
 from tests.support.hosting import running_postgres
-from tests.system.pages.conftest import PATIENCE
 from tests.system.pages.phone import Phone, phone_with
 from tests.system.pages.test_courier_page import POLICY, TRIP_DEGREES, dollars
 

@@ -15,7 +15,7 @@ from load_tests.load.processes.server import UNLIMITED, ServerProcess, running_s
 from services.client import AsyncOperatorClient, AsyncRiderClient, NotAllowed, delivery, place
 from tests.support.browser import check_accessible
 from tests.support.zones import collection, square
-from tests.system.pages.conftest import PATIENCE, VIEWPORT
+from tests.system.pages.conftest import VIEWPORT
 
 POLICY = 'extends = "plain"\nname = "calm"\ntime_zone = "UTC"\nremove = ["surge"]\n'
 ORDER = delivery(place(0.99, 1.5, "Bakery"), place(1.01, 1.5, "12 Mill Lane"))
@@ -34,7 +34,6 @@ async def calm(tmp_path_factory) -> AsyncIterator[ServerProcess]:
 @pytest.fixture
 async def window(browser: Browser) -> AsyncIterator[Page]:
     async with await browser.new_context(viewport=VIEWPORT) as context:
-        context.set_default_timeout(PATIENCE)
         await context.route("**/maplibre-gl.js", lambda route: route.abort())
         page, faults = await context.new_page(), []
         page.on("pageerror", lambda fault: faults.append(str(fault)))

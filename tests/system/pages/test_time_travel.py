@@ -9,7 +9,7 @@ import pytest
 from playwright.async_api import expect
 
 from tests.support.http_streams import error_code, open_stream
-from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.maps import shown
 
 pytestmark = pytest.mark.usefixtures("large_libraries")
@@ -37,7 +37,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     await page.goto(f"{demo.url}/?tab=map{demo.signed_in('operator', 'ann')}")
     await shown(page, "couriers")
     present, moment = await page.get_by_label("Moment to show").evaluate(GO_BACK)
-    await expect(page.locator("#past-time")).not_to_have_text(re.compile("…|reading|now"), timeout=PATIENCE)
+    await expect(page.locator("#past-time")).not_to_have_text(re.compile("…|reading|now"))
     await expect(page.locator("#past-error")).to_have_text("")
     then = int(await page.evaluate("document.body.dataset.sequence"))
     assert 0 < then < int(present)
@@ -47,7 +47,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     await page.get_by_label("Moment to show").press("ArrowRight")
     await expect(page.locator("body")).to_have_attribute("data-past", str(moment + 60))
     await page.get_by_role("button", name="Back to now").click()
-    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then), timeout=PATIENCE)
+    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then))
     await expect(page.locator("#past-time")).to_have_text("now")
     await page.get_by_label("Date and time to show").fill("2001-01-01T03:00")
     await expect(page.locator("#past-error")).to_contain_text("the market had not begun")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from playwright.async_api import Browser, expect
 
 from tests.support.browser import check_accessible
-from tests.system.pages.conftest import PATIENCE
 from tests.system.pages.desk import POLICY, running_desk
 from tests.system.pages.phone import phone_with
 
@@ -16,7 +15,6 @@ async def test_a_shift_with_a_break_is_corrected_and_contested(browser: Browser)
         phone_with(browser, f"{desk.url}/courier#token={desk.process.wallet.token('courier', 'bo')}", (20, 30)) as bo,
         await browser.new_context() as context,
     ):
-        context.set_default_timeout(PATIENCE)
         await desk.open(page := await context.new_page())
         await bo.go_online()
         await expect(bo.page.get_by_role("button", name="Take a break")).to_be_in_viewport(ratio=1)

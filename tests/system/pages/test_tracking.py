@@ -16,7 +16,6 @@ from tests.support.map_tiles import write_tiles
 from tests.support.signing import WALLET, signed_channel
 from tests.support.stream import CourierClient, place_request
 from tests.system.in_process import serving
-from tests.system.pages.conftest import PATIENCE
 from tests.system.server.test_finding_commands import run_gig
 
 AT = (1.0, 1.0)
@@ -38,7 +37,6 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
             "job", "link", "1", "--target", server.target, "--token", WALLET.token("operator", "olu")
         )
         link, page, errors = printed.stdout.strip(), await phone.new_page(), list[Exception]()
-        phone.set_default_timeout(PATIENCE)
         page.on("pageerror", lambda error: errors.append(error))
         async with page.expect_response("**/live/map") as streets:
             await page.goto(link)

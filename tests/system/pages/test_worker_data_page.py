@@ -10,7 +10,6 @@ from services.analysis.archives.pages.local_page import LocalPage
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.report import ReportOptions
 from tests.support.generated_archives import generated_archive
-from tests.system.pages.conftest import PATIENCE
 
 DROP = """bytes => {
   const dataTransfer = new DataTransfer();
@@ -30,7 +29,6 @@ async def test_a_driver_drops_an_archive_and_downloads_the_pay_check(browser: Br
         LocalPage(ReadOptions(), ReportOptions(policies=(policies.load("fairwork"),))).serving(0) as url,
         await browser.new_context(viewport={"width": 390, "height": 800}, locale="fr-FR") as context,
     ):
-        context.set_default_timeout(PATIENCE)
         page = await context.new_page()
         messages: list[str] = []
         page.on("console", lambda message: messages.append(message.text))

@@ -17,7 +17,7 @@ from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from services.client import AsyncOperatorClient
 from tests.support.translations import ENGLISH_WORDS, check_translated
 from tests.system.pages.charts import drawn
-from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.desk import Desk, running_desk
 
 pytestmark = pytest.mark.usefixtures("browser")
@@ -29,7 +29,7 @@ JSON = {"Content-Type": "application/json"}
 @pytest.mark.usefixtures("large_libraries")
 async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
-    await expect(seen.page.locator("#pay-sums tbody tr").nth(1)).to_be_visible(timeout=PATIENCE)
+    await expect(seen.page.locator("#pay-sums tbody tr").nth(1)).to_be_visible()
     await expect(seen.page.locator("#hours-text")).to_contain_text("waiting for jobs")
     await expect(seen.page.locator("#hours .bars .point")).to_have_count(4)
     await expect(seen.page.locator("#measures tbody")).to_contain_text("Utilisation")
@@ -62,7 +62,7 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
 @pytest.mark.usefixtures("large_libraries")
 async def test_each_part_of_my_hours_is_drawn_as_wide_as_it_is_long(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
-    await expect(seen.page.locator("#hours-text")).to_contain_text("of the time on jobs", timeout=PATIENCE)
+    await expect(seen.page.locator("#hours-text")).to_contain_text("of the time on jobs")
     bars = await drawn(seen.page, "hours")
     widths = [width for width, _ in bars.sizes]
     assert sum(bars.values) > 0
@@ -105,7 +105,6 @@ async def test_a_reviewers_words_are_a_quotation_and_all_around_them_is_translat
         outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
         await ria.call(DecideReviewRequest(review_id=review_id, outcome=outcome, reason=written))
     async with await browser.new_context(locale=locale) as context:
-        context.set_default_timeout(PATIENCE)
         await context.route("**/plotly.min.js", lambda route: route.abort())
         page = await context.new_page()
         await page.goto(f"{desk.url}/me#token={wallet.token('courier', me)}")
@@ -119,7 +118,6 @@ async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
     demo: DemoServer, browser: Browser
 ) -> None:
     async with await browser.new_context(locale="de-DE", viewport={"width": 390, "height": 800}) as context:
-        context.set_default_timeout(PATIENCE)
         await context.route("**/plotly.min.js", lambda route: route.abort())  # it takes seconds to compile
         page, faults = await context.new_page(), []
         page.on("pageerror", lambda fault: faults.append(str(fault)))
@@ -158,12 +156,12 @@ async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
 async def test_i_contest_a_decision_and_see_until_when_a_human_answers(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     price = seen.page.locator("#decisions button", has_text="Your pay is").first
-    await price.click(timeout=PATIENCE)
+    await price.click()
     dialog = seen.page.get_by_role("dialog")
     await expect(dialog).to_contain_text("Policy version")
     await dialog.get_by_label("What is wrong with it?").fill("The way was longer than that.")
     await dialog.get_by_role("button", name="Contest this decision").click()
-    await expect(seen.page.locator("#contested")).to_contain_text("A human will answer by", timeout=PATIENCE)
+    await expect(seen.page.locator("#contested")).to_contain_text("A human will answer by")
 
 
 async def test_a_new_decision_removes_no_earlier_one_from_the_list(demo: DemoServer, seen: Seen) -> None:
@@ -181,7 +179,7 @@ async def test_a_new_decision_removes_no_earlier_one_from_the_list(demo: DemoSer
     shown = seen.page.locator("#decisions button")
     await expect(shown).to_have_count(40)
     newest = 43
-    await expect(shown).to_have_count(43, timeout=PATIENCE)
+    await expect(shown).to_have_count(43)
     ids = await shown.evaluate_all("rows => rows.map(row => row.dataset.decision)")
     assert ids == [f"d{number}" for number in range(43, 0, -1)]
 
@@ -190,11 +188,11 @@ async def test_an_error_and_the_end_of_a_token_are_shown(demo: DemoServer, seen:
     busy = {"message": "the market is busy"}
     await seen.page.route("**/ExplainDecision", lambda route: route.fulfill(status=503, json=busy))
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
-    await seen.page.locator("#decisions button").first.click(timeout=PATIENCE)
+    await seen.page.locator("#decisions button").first.click()
     await expect(seen.page.locator("#decisions-error")).to_have_text("the market is busy")
     # Browsers delete the cookie when the token expires.
     await seen.page.context.clear_cookies()
-    await expect(seen.page.locator("#sign-in")).to_contain_text("your token has expired", timeout=PATIENCE)
+    await expect(seen.page.locator("#sign-in")).to_contain_text("your token has expired")
     await expect(seen.page.locator("#main")).to_be_hidden()
     await expect(seen.page.locator("#who")).to_have_text("Sign in")
 
@@ -211,7 +209,7 @@ async def test_without_a_token_there_is_nothing_to_see(demo: DemoServer, seen: S
 
 async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
-    await expect(seen.page.locator("#pay-sums tbody tr").first).to_be_attached(timeout=PATIENCE)
+    await expect(seen.page.locator("#pay-sums tbody tr").first).to_be_attached()
     await seen.page.locator("#open-menu").click()
     await seen.page.get_by_role("button", name="Sign out").click()
     await expect(seen.page.locator("#no-access")).to_be_visible()
@@ -268,7 +266,7 @@ async def test_calls_of_the_page_are_validated_like_all_others(
 async def test_prices_and_scores_require_a_token(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     price = seen.page.locator("#decisions button", has_text="Your pay is").first
-    decision_id = await price.get_attribute("data-decision", timeout=PATIENCE)
+    decision_id = await price.get_attribute("data-decision")
     assert await status_of_offer(demo, decision_id) == 404
 
 

@@ -11,7 +11,7 @@ from playwright.async_api import expect
 
 from load_tests.research.cities.city import GeneratedCity
 from tests.support.browser import check_accessible
-from tests.system.pages.conftest import PATIENCE, DemoServer, Seen, serving
+from tests.system.pages.conftest import DemoServer, Seen, serving
 from tests.system.pages.maps import shown, until
 
 # The place in the window of the first corner of the selected zone.
@@ -51,7 +51,7 @@ async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(de
     await expect(page.locator("#zones-result")).to_have_text(re.compile(r"Adds 'harbour', no pickup, [\d.]+ km²"))
     await check_accessible(page)
     await page.get_by_role("button", name="Publish").click()
-    await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"), timeout=PATIENCE)
+    await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"))
     assert "harbour" in {zone["name"] for zone in await shown(page, "zones", 3)}
     await page.get_by_role("button", name="Load the version before").click()
     await expect(page.locator("#zone option")).to_have_count(2)
@@ -59,7 +59,7 @@ async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(de
     await page.get_by_role("button", name="Check").click()
     await expect(page.locator("#zones-result")).to_have_text(re.compile("Removes 'harbour'"))
     await page.get_by_role("button", name="Publish").click()
-    await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"), timeout=PATIENCE)
+    await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"))
     assert seen.faults == []
 
 

@@ -401,7 +401,6 @@ async def test_the_report_shows_its_figures_in_a_browser_and_fits_on_paper(done)
     asked, faults = [], []
     async with running_browser() as browser:
         page = await browser.new_page(viewport={"width": 390, "height": 800})
-        page.set_default_timeout(120_000)
         page.on("request", lambda request: asked.append(request.url))
         page.on("pageerror", lambda fault: faults.append(str(fault)))
         await page.goto(f"file://{out / 'report.html'}")
