@@ -211,6 +211,12 @@ def _choose(interview: Interview, folder: Path) -> Choices:
     # A market that pays by the hour keeps these for couriers whose profile differs.
     pay = ask("pay", amount, suggested(price * pay_share), asks=not is_hourly)
     pay_per_km = ask("pay_per_km", amount, suggested(price_per_km * pay_share), asks=not is_hourly)
+    for unit, paid, charged in (("job", pay, price), ("km", pay_per_km, price_per_km)):
+        if paid > (net := round(charged / (1 + tax / 10_000))):
+            warn(
+                f"for each {unit}, a courier gets {_unscaled(paid, digits)} {currency}, but a client pays only "
+                f"{_unscaled(net, digits)} without tax. If that is a mistake, correct it in {folder / POLICY_FILE}"
+            )
     has_map = ask("extract", partial(_prepare_map, folder, vehicles), "")
     centre = "" if has_map else ask("centre", _centre, centre)
     return Choices(
@@ -304,7 +310,8 @@ def _scaled(text: str, digits: int, least: int, most: int) -> int:
         number = int(Decimal(text.replace(",", ".")).scaleb(digits))
         if least <= number <= most:
             return number
-    raise ValueError(f"must be a number from {_unscaled(least, digits)} to {_unscaled(most, digits)}")
+    form = f"with {f'at most {digits}' if digits else 'no'} decimals and no thousands separator"
+    raise ValueError(f"must be a number from {_unscaled(least, digits)} to {_unscaled(most, digits)}, {form}")
 
 
 def _unscaled(number: int, digits: int) -> str:

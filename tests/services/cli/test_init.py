@@ -117,6 +117,8 @@ async def test_without_an_extract_the_map_opens_in_the_time_zone(tmp_path: Path)
         ((*OPTIONS, "--currency", "euro"), "--currency: must be a code of ISO 4217"),
         ((*OPTIONS, "--time-zone", "berlin"), "--time-zone: must be an IANA time zone, for example Europe/Berlin"),
         ((*OPTIONS, "--pay", "4.505"), "--pay: must be a number from 0.00"),
+        ((*OPTIONS, "--price", "1,000"), "with at most 2 decimals and no thousands separator"),
+        ((*OPTIONS, "--currency", "JPY", "--price", "1,000"), "with no decimals and no thousands separator"),
         ((*OPTIONS, "--goods", "fish"), "--goods: must be meals, express or parcels"),
         ((*OPTIONS, "--centre", "91,0"), "--centre: must be latitude,longitude"),
         ((*OPTIONS, "--extract", "/no/map.osm"), "--extract: there is no file /no/map.osm"),
@@ -126,6 +128,18 @@ async def test_without_an_extract_the_map_opens_in_the_time_zone(tmp_path: Path)
 def test_an_error_names_the_option_and_nothing_is_written(tmp_path: Path, options: tuple[str, ...], error: str) -> None:
     done = gig("init", tmp_path, *options)
     assert (done.exit_code, error in done.stderr, [*tmp_path.iterdir()]) == (2, True, [])
+
+
+@pytest.mark.parametrize(
+    ("option", "net", "more", "unit"), [("--pay", "5.74", "5.75", "job"), ("--pay-per-km", "1.15", "90.00", "km")]
+)
+def test_it_warns_of_pay_above_the_price_without_tax(
+    tmp_path: Path, option: str, net: str, more: str, unit: str
+) -> None:
+    assert "a courier gets" not in gig("init", tmp_path / "even", *OPTIONS, option, net).stderr
+    done = gig("init", tmp_path / "loss", *OPTIONS, option, more)
+    assert done.exit_code == 0
+    assert f"for each {unit}, a courier gets {more} EUR, but a client pays only {net} without tax" in done.stderr
 
 
 def test_it_replaces_files_only_if_asked_to(tmp_path: Path, request: pytest.FixtureRequest) -> None:
