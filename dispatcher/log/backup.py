@@ -20,7 +20,7 @@ from operator import attrgetter
 from pathlib import Path
 
 from dispatcher.log.conversion import LogConversion
-from dispatcher.log.files import LogFileError, last_event, open_log, read_log_part, write_event
+from dispatcher.log.files import LogFileError, damaged_part, last_event, open_log, read_log_part, write_event
 from gig.v1 import events_pb2 as events_pb
 
 _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<last>[0-9]{12})\.log\.gz")
@@ -145,7 +145,7 @@ def events_of(parts: list[Part]) -> Iterator[events_pb.Event]:
             sequence = event.sequence
             yield event
         if sequence != part.last:
-            raise LogFileError(f"{part.path}: ends with event {sequence}, not {part.last}")
+            raise damaged_part(part.path, part.first - 1, f"ends with event {sequence}, not {part.last}")
 
 
 def _sync(path: Path) -> None:

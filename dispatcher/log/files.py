@@ -81,6 +81,15 @@ class LogFileError(ValueError):
     """A file is not a log, or is damaged. The message says where."""
 
 
+def damaged_part(path: Path, after: int, damage: str) -> LogFileError:
+    """Return the error for a damaged file that should begin right after event ``after``.
+
+    It suggests none of the file's own events: the checksum that vouches for them is at its end.
+    """
+    earlier = f", or run gig restore --until {after}, which loses this file and all later ones" if after > 1 else ""
+    return LogFileError(f"{path}: {damage}. Replace this file with a good copy{earlier}")
+
+
 def open_log(path: Path, mode: str) -> BinaryIO:
     """Open a log file, compressed or not. The time of writing is left out, so that equal logs give equal files."""
     # A GzipFile has the methods of a BinaryIO, but its type does not say so.
@@ -150,9 +159,9 @@ def read_log_part(path: Path, after: int, conversion: LogConversion) -> Iterator
                     return
                 event = events_pb.Event.FromString(body)
             except DAMAGE as error:
-                raise LogFileError(f"{path}: damaged after event {last}: {error}") from error
+                raise damaged_part(path, after, f"damaged after event {last}: {error}") from error
             if event.sequence != last + 1:
-                raise LogFileError(f"{path}: event {event.sequence} follows event {last}")
+                raise damaged_part(path, after, f"event {event.sequence} follows event {last}")
             last = event.sequence
             if violation := violation_of(event):
                 remedy = "upgrade this installation" if violation == NEWER_VERSION else remedy_for_damage(last)

@@ -163,6 +163,23 @@ async def test_a_restore_refuses_an_unusable_event(tmp_path: Path, postgres: Emb
     assert f"event {PLACE} {UNUSABLE[damage]}" in line
 
 
+async def test_a_restore_says_how_to_save_what_precedes_a_damaged_file(
+    tmp_path: Path, postgres: EmbeddedPostgres
+) -> None:
+    market = backup(tmp_path, DAY.log[:PLACE])
+    second = tmp_path / f"{market}-{PLACE + 1:012d}-{len(DAY.log):012d}.log.gz"
+    write_log(second, DAY.log[PLACE + 1 :])
+    with_gap = second.read_bytes()
+    write_log(second, DAY.log[PLACE:])
+    whole = second.read_bytes()
+    for content in (b"", with_gap, whole[:-1], whole[:-8] + bytes(8)):
+        second.write_bytes(content)
+        line = explained(await gig(postgres, "restore", str(tmp_path)))
+        assert second.name in line
+        assert f"gig restore --until {PLACE}," in line
+    assert (await gig(postgres, "restore", str(tmp_path), "--until", str(PLACE))).exit_code == 0
+
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("damage", UNUSABLE)
 async def test_commands_name_an_unusable_event_in_the_database(
