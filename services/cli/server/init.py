@@ -72,6 +72,8 @@ OPTIONAL = {
 USUAL_PRICES = dict.fromkeys(("EUR", "USD", "GBP", "CHF", "CAD", "AUD", "NZD", "SGD"), "6.00")
 # The suggested price of a km as a share of that of a job, and the suggested pay as a share of the price without tax.
 KM_SHARE, PAY_SHARE = 0.2, 0.8
+# The length of the job on which pay and price are compared.
+USUAL_KM = 3
 
 
 def _flag(name: str) -> str:
@@ -211,12 +213,12 @@ def _choose(interview: Interview, folder: Path) -> Choices:
     # A market that pays by the hour keeps these for couriers whose profile differs.
     pay = ask("pay", amount, suggested(price * pay_share), asks=not is_hourly)
     pay_per_km = ask("pay_per_km", amount, suggested(price_per_km * pay_share), asks=not is_hourly)
-    for unit, paid, charged in (("job", pay, price), ("km", pay_per_km, price_per_km)):
-        if paid > (net := round(charged / (1 + tax / 10_000))):
-            warn(
-                f"for each {unit}, a courier gets {_unscaled(paid, digits)} {currency}, but a client pays only "
-                f"{_unscaled(net, digits)} without tax. If that is a mistake, correct it in {folder / POLICY_FILE}"
-            )
+    paid, net = pay + USUAL_KM * pay_per_km, round((price + USUAL_KM * price_per_km) / (1 + tax / 10_000))
+    if paid > net:
+        warn(
+            f"for a job of {USUAL_KM} km, a courier gets {_unscaled(paid, digits)} {currency}, but a client pays only "
+            f"{_unscaled(net, digits)} without tax. If that is a mistake, run the command again with --force"
+        )
     has_map = ask("extract", partial(_prepare_map, folder, vehicles), "")
     centre = "" if has_map else ask("centre", _centre, centre)
     return Choices(

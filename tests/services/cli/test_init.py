@@ -130,16 +130,12 @@ def test_an_error_names_the_option_and_nothing_is_written(tmp_path: Path, option
     assert (done.exit_code, error in done.stderr, [*tmp_path.iterdir()]) == (2, True, [])
 
 
-@pytest.mark.parametrize(
-    ("option", "net", "more", "unit"), [("--pay", "5.74", "5.75", "job"), ("--pay-per-km", "1.15", "90.00", "km")]
-)
-def test_it_warns_of_pay_above_the_price_without_tax(
-    tmp_path: Path, option: str, net: str, more: str, unit: str
-) -> None:
-    assert "a courier gets" not in gig("init", tmp_path / "even", *OPTIONS, option, net).stderr
+@pytest.mark.parametrize(("option", "most", "more"), [("--pay", "6.49", "6.51"), ("--pay-per-km", "1.56", "1.57")])
+def test_it_warns_of_pay_above_the_price_without_tax(tmp_path: Path, option: str, most: str, more: str) -> None:
+    assert "a courier gets" not in gig("init", tmp_path / "even", *OPTIONS, option, most).stderr
     done = gig("init", tmp_path / "loss", *OPTIONS, option, more)
     assert done.exit_code == 0
-    assert f"for each {unit}, a courier gets {more} EUR, but a client pays only {net} without tax" in done.stderr
+    assert "for a job of 3 km, a courier gets 9.21 EUR, but a client pays only 9.19 without tax" in done.stderr
 
 
 def test_it_replaces_files_only_if_asked_to(tmp_path: Path, request: pytest.FixtureRequest) -> None:
