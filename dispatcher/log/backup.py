@@ -40,10 +40,10 @@ class Part:
     last: int
 
 
-def parts_of(folder: Path, market_id: str = "") -> list[Part]:
+def parts_of(folder: Path, market_id: str = "", until: int | None = None) -> list[Part]:
     """Return the files of a backup in order, without those that a later one replaces. Raise BackupError.
 
-    ``market_id``: needed only if the folder holds several markets.
+    ``market_id``: needed only if the folder holds several markets. ``until``: the last event that is needed.
     """
     found = _files_of(folder, market_id)
     markets = sorted({part.market_id for part in found})
@@ -52,10 +52,14 @@ def parts_of(folder: Path, market_id: str = "") -> list[Part]:
     whole = max((part for part in found if part.first == 1), key=attrgetter("last"), default=None)
     found = [part for part in found if whole is None or part is whole or part.last > whole.last]
     last = 0
-    for part in found:
+    for index, part in enumerate(found):
+        if until is not None and last >= until:
+            return found[:index]
         if part.first != last + 1 or part.last < part.first:
             raise BackupError(
-                f"{part.path} begins with event {part.first}, but the previous file ends with event {last}"
+                f"{part.path} begins with event {part.first}, but the previous file ends with event {last}. "
+                "Put the missing file back. Without it, back up into a new folder, and restore only the earlier "
+                "events, with --until"
             )
         last = part.last
     return found

@@ -6,6 +6,7 @@ A file holds gig.v1.Event messages, each after its length as a varint. Files nam
 from __future__ import annotations
 
 import gzip
+import os
 import traceback
 import zlib
 from collections import deque
@@ -82,11 +83,8 @@ class LogFileError(ValueError):
 
 
 def damaged_part(path: Path, after: int, damage: str) -> LogFileError:
-    """Return the error for a damaged file that should begin right after event ``after``.
-
-    It suggests none of the file's own events: the checksum that vouches for them is at its end.
-    """
-    earlier = f", or run gig restore --until {after}, which loses this file and all later ones" if after > 1 else ""
+    """Return the error for a damaged file that should begin right after event ``after``."""
+    earlier = f", or restore with --until {after}, which loses this file and all later ones" if after > 1 else ""
     return LogFileError(f"{path}: {damage}. Replace this file with a good copy{earlier}")
 
 
@@ -151,6 +149,13 @@ def read_log_part(path: Path, after: int, conversion: LogConversion) -> Iterator
     """
     last = after
     with open_log(path, "rb") as file:
+        if path.suffix == ".gz":
+            # The checksum is at the end. A caller that stops earlier must not get altered events.
+            try:
+                file.seek(0, os.SEEK_END)
+            except DAMAGE as error:
+                raise damaged_part(path, after, f"damaged: {error}") from error
+            file.seek(0)
         bodies = _bodies(file)
         while True:
             try:

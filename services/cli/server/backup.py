@@ -30,7 +30,7 @@ from services.cli.stored_log import database, length_of, stored_log
 from services.runtime.settings import FILE, Settings
 from services.worker.recovery.restoring import restore as restore_market
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the backup. Each run adds one file.")]
+Folder = Annotated[Path, typer.Argument(help="Folder of the backup. Each `gig backup` adds one file.")]
 DeleteReplaced = Annotated[
     bool,
     typer.Option("--delete-replaced", help="Delete the files that a later one replaces. They can hold erased data."),
@@ -89,7 +89,7 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
     continues the market.
     """
     market = "" if settings.origin("market") == "default" else settings.only_market
-    parts = parts_of(folder, market)
+    parts = parts_of(folder, market, until)
     if not parts:
         raise BackupError(f"{folder} holds no backup" + (f" of market {market!r}" if market else ""))
     if until is not None and until > parts[-1].last:
@@ -104,6 +104,8 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
         typer.echo(f"Restored market {name!r} as of {moment_text(micros(time), zone)}: {events}, {jobs}.")
         if not verifier.violation_count:
             typer.echo(NOT_RESTORED)
+            if until:
+                typer.echo("From now on, back up into a new folder. If a timer makes your backups, change it too.")
             if on_roads and not settings.roads_path:
                 typer.echo("The backup holds no roads. Below, replace ROADS by the path or URL that the market used.")
             typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings, on_roads=on_roads)}")

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import gzip
 from pathlib import Path
 from unittest.mock import patch
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
-from dispatcher.log.files import LogFileError, read_log, write_log
+from dispatcher.log.files import BLOCK, LogFileError, read_log, write_log
 from gig.v1 import events_pb2 as events_pb
 
 
@@ -26,3 +29,19 @@ def test_a_compressed_log_does_not_depend_on_when_it_was_written(tmp_path: Path)
             write_log(file, [events_pb.Event(sequence=1)])
         written.add(file.read_bytes())
     assert len(written) == 1
+
+
+@given(place=st.integers(0, 2 * BLOCK), bit=st.integers(0, 7))
+def test_a_compressed_log_with_a_flipped_bit_yields_no_event(
+    tmp_path_factory: pytest.TempPathFactory, place: int, bit: int
+) -> None:
+    folder = tmp_path_factory.mktemp("flipped")
+    placed = {"job": {"job_id": "x" * 1000}}
+    write_log(folder / "day.log", (events_pb.Event(sequence=number, job_placed=placed) for number in range(1, 3000)))
+    content = bytearray((folder / "day.log").read_bytes())
+    checksum_and_size = gzip.compress(content, 1)[-8:]
+    content[place] ^= 1 << bit
+    (folder / "day.log.gz").write_bytes(gzip.compress(content, 1)[:-8] + checksum_and_size)
+    (folder / "day.log").unlink()
+    with pytest.raises(LogFileError, match="damaged: CRC check failed"):
+        next(read_log(folder / "day.log.gz"))

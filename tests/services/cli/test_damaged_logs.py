@@ -163,7 +163,7 @@ async def test_a_restore_refuses_an_unusable_event(tmp_path: Path, postgres: Emb
     assert f"event {PLACE} {UNUSABLE[damage]}" in line
 
 
-async def test_a_restore_says_how_to_save_what_precedes_a_damaged_file(
+async def test_a_restore_says_how_to_save_what_precedes_a_damaged_or_missing_file(
     tmp_path: Path, postgres: EmbeddedPostgres
 ) -> None:
     market = backup(tmp_path, DAY.log[:PLACE])
@@ -176,8 +176,11 @@ async def test_a_restore_says_how_to_save_what_precedes_a_damaged_file(
         second.write_bytes(content)
         line = explained(await gig(postgres, "restore", str(tmp_path)))
         assert second.name in line
-        assert f"gig restore --until {PLACE}," in line
-    assert (await gig(postgres, "restore", str(tmp_path), "--until", str(PLACE))).exit_code == 0
+        assert f"restore with --until {PLACE}," in line
+    second.rename(tmp_path / f"{market}-{PLACE + 2:012d}-{len(DAY.log):012d}.log.gz")
+    assert "Put the missing file back" in explained(await gig(postgres, "restore", str(tmp_path)))
+    restored = await gig(postgres, "restore", str(tmp_path), "--until", str(PLACE))
+    assert (restored.exit_code, "back up into a new folder" in restored.output) == (0, True)
 
 
 @pytest.mark.sampled

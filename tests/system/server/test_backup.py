@@ -155,7 +155,7 @@ async def test_a_restore_refuses_an_existing_market_and_a_damaged_backup(scratch
     part.write_bytes(whole[: len(whole) // 2])
     cut = await run("restore", str(backup), "--data-dir", str(copy))
     assert cut.exit_code == 1
-    assert "damaged after event" in cut.stderr
+    assert f"{part.name}: damaged" in cut.stderr
     # The partly restored market is not served.
     with pytest.raises(DispatchError, match="only partly restored"):
         await ServerTask(copy).start()
