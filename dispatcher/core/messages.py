@@ -76,6 +76,15 @@ def get_descriptor(message: Message | type[Message]) -> Descriptor:
     return cast(Descriptor, message.DESCRIPTOR)
 
 
+def resolve_path(message: Descriptor, path: str) -> list[FieldDescriptor]:
+    """Return the fields on a path such as ``stops.place.position``. Raises KeyError for an unknown field."""
+    fields = []
+    for name in path.split("."):
+        fields.append(message.fields_by_name[name])
+        message = fields[-1].message_type
+    return fields
+
+
 def walk_fields(*messages: Descriptor) -> Iterator[FieldDescriptor]:
     """Yield every field of these message types and of all types that they contain, each once."""
     queue = list(messages)

@@ -32,7 +32,7 @@ PERSON_ID_FIELDS = frozenset(
         "entered_by",
     }
 )
-# Fields of the contract with texts that people write. texts.py knows who wrote them in each message.
+# Fields of the contract with texts that people write. fields.py knows who wrote them in each message.
 FREE_TEXT_FIELDS = frozenset(
     {
         "reason",

@@ -12,8 +12,8 @@ from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, build_path_rea
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.ids import SEPARATOR, hash_erased_call
 from dispatcher.core.messages import Record, get_descriptor, iter_submessages, walk_fields
+from dispatcher.core.redaction.fields import remove_texts
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS, Erased
-from dispatcher.core.redaction.texts import remove_texts
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

@@ -17,10 +17,10 @@ from google.protobuf.message import Message
 from dispatcher.core.events import BODIES, Use, get_bodies_for
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.messages import iter_submessages, walk_fields
+from dispatcher.core.redaction.fields import CLEARED_WHEN_OLD
 from dispatcher.market.state.positions import decode_moved_numbers, decode_moves_e7
 from geo.units import E7, Ints, round_to_grid_e7
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -28,16 +28,6 @@ from gig.v1 import types_pb2 as types_pb
 Rounding = Callable[[Ints], Ints]
 # Marks an offline courier in ``LoggedPositions.exact_sequences``, in place of an event's sequence.
 OFFLINE = -1
-# The fields that an old record loses, by the type of the record.
-_REMOVED_FIELDS: dict[type[Message], tuple[str, ...]] = {
-    events_pb.Event: ("road_legs",),
-    types_pb.Place: ("label",),
-    job_pb.JobSpec: ("content",),
-    job_pb.Stop: ("details",),
-    job_pb.JobStop: ("details",),
-    job_pb.Job: ("items", "proofs"),
-    events_pb.ProofAdded: ("proof",),
-}
 
 
 def round_to_decimals(decimals: int) -> Rounding:
@@ -226,8 +216,7 @@ class PositionRewriter:
 def rewrite_places(record: Message, rounding: Rounding) -> None:
     """Round all ``Position`` messages of a record at any depth, in place.
 
-    Also remove the labels of places, the contents of jobs and the references to photos and signatures, which can say as
-    much about where people live, and an event's legs, whose checksums and lengths reveal the true positions.
+    Also clear the fields that ``PERSONAL_FIELDS`` gives to retention, which can say as much about where people live.
     A profile stays as it is, because it is in use however old its event is.
     """
     if isinstance(record, people_pb.Profile):
@@ -240,8 +229,9 @@ def rewrite_places(record: Message, rounding: Rounding) -> None:
         record.longitude = max(min(longitude, 180.0), -180.0)
         return
 
-    for name in _REMOVED_FIELDS.get(type(record), ()):
-        record.ClearField(name)
+    for descriptor, _ in record.ListFields():
+        if descriptor in CLEARED_WHEN_OLD:
+            record.ClearField(descriptor.name)
     for part in iter_submessages(record):
         rewrite_places(part, rounding)
 

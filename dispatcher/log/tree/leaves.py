@@ -20,6 +20,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.events import WITH_POSTINGS, get_posting_subjects
 from dispatcher.core.ids import SEPARATOR
+from dispatcher.core.redaction.fields import UNSEALED
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS
 from dispatcher.core.redaction.records import OPENING_OPERATOR, is_opening
 from dispatcher.core.times import event_occurred_us
@@ -28,65 +29,6 @@ from dispatcher.log.tree.checkpoints import Signer
 from dispatcher.log.tree.receipts import LEAF_HEAD, VERSION, commitment
 from dispatcher.money.ledger import select_statement_legs
 from gig.v1 import events_pb2 as events_pb
-
-# The fields that erasure or retention rewrites. Leaves cover all others. Add only fields that are new to the contract:
-# adding an older one would change existing leaves.
-UNSEALED = frozenset(
-    {
-        "Event.request",
-        "ErasurePostponed.request",
-        # During an erasure, it holds the pseudonym while other events still hold the id.
-        "DataAccessed.subject_ids",
-        # Positions.
-        "Event.road_legs",
-        "Position.latitude",
-        "Position.longitude",
-        "Place.label",
-        "CourierOnline.latitude_e7",
-        "CourierOnline.longitude_e7",
-        "RoundSettled.moved_latitude_e7_deltas",
-        "RoundSettled.moved_longitude_e7_deltas",
-        # The contents of jobs.
-        "Job.items",
-        "Job.reference",
-        "Job.proofs",
-        "JobSpec.content",
-        "JobSpec.reference",
-        "ProofAdded.proof",
-        "JobAttributes.items",
-        "JobAttributes.reference",
-        "JobStop.details",
-        "Stop.details",
-        # Texts that clients and couriers can write.
-        "Job.end_reason",
-        "JobStop.reason",
-        "CashTaken.reason",
-        "JobChange.reason",
-        "JobCancelled.reason",
-        "OfferAnswered.reason",
-        "ReservationAnswered.reason",
-        "ReservationEnded.reason",
-        "StopReported.reason",
-        "WorkReportedLate.reason",
-        "JobReleased.reason",
-        "JobFailed.reason",
-        "CourierOffline.reason",
-        "CourierClosing.reason",
-        "Rating.comment",
-        "Rating.tags",
-        "Review.statement",
-        "ReviewStatementAdded.statement",
-        # Profiles.
-        "Profile.display_name",
-        "Profile.phone",
-        "Profile.place",
-        "Profile.roles",
-        "Profile.columns",
-        "Profile.vehicle",
-        "Profile.shares_phone",
-        "Admission.documents",
-    }
-)
 
 # The number of each person, from 1, in the order in which the log first names them.
 People = dict[str, int]
@@ -124,7 +66,7 @@ _BY_TYPE: dict[int, _Encoder] = {
 
 @cache
 def _get_encoder(descriptor: FieldDescriptor) -> _Encoder | None:
-    if descriptor.full_name.removeprefix("gig.v1.") in UNSEALED:
+    if descriptor in UNSEALED:
         return None
     if descriptor.name == "party_ids":  # an erasure sorts them again, so their order must not give anybody a number
         return lambda names, people: sorted(people.get(name, 0) for name in names)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import get_descriptor, get_enum_prefix
+from dispatcher.core.messages import get_descriptor, get_enum_prefix, resolve_path
 from dispatcher.core.redaction.people import FREE_TEXT_FIELDS, PERSON_ID_FIELDS
 
 
@@ -81,15 +81,6 @@ def field_column(record: type[Message], name: str, path: str, text: str) -> Colu
     else:
         column_type = _TYPES.get(field.cpp_type, Type.INTEGER)
     return Column(name, column_type, text, path, person=field.name in PERSON_ID_FIELDS)
-
-
-def resolve_path(message: Descriptor, path: str) -> list[FieldDescriptor]:
-    """Return the fields on a path such as ``stops.place.position``. Raises KeyError for an unknown field."""
-    fields = []
-    for name in path.split("."):
-        fields.append(message.fields_by_name[name])
-        message = fields[-1].message_type
-    return fields
 
 
 def get_enum_words(enum: EnumDescriptor) -> dict[int, str]:

@@ -12,12 +12,14 @@ from hypothesis import strategies as st
 
 from dispatcher.core.events import BODIES
 from dispatcher.core.messages import copy_message, iter_submessages
-from dispatcher.core.redaction import Erased, redact_record, texts
+from dispatcher.core.redaction import Erased, redact_record
+from dispatcher.core.redaction.fields import UNSEALED
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS
 from dispatcher.log.files import read_log
 from dispatcher.log.privacy import old_positions
-from dispatcher.log.tree.leaves import UNSEALED, LogTree
+from dispatcher.log.tree.leaves import LogTree
 from gig.v1.events_pb2 import Event
+from gig.v1.job_pb2 import ACTOR_COURIER
 from services.reports.files import render_file
 from services.reports.request import ReportKind
 from tests.services.reports.markets import busy_log, report
@@ -37,12 +39,8 @@ def root(events: Iterable[Event]) -> bytes:
     return tree.root
 
 
-def name_of(field: Any) -> str:
-    return f"{field.containing_type.name}.{field.name}"
-
-
 def is_sealed(path: FieldPath) -> bool:
-    return UNSEALED.isdisjoint(map(name_of, path.fields))
+    return UNSEALED.isdisjoint(path.fields)
 
 
 def fill(event: Event, path: FieldPath, *choices: int) -> Event:
@@ -68,19 +66,54 @@ def test_a_change_of_any_sealed_field_changes_the_root(part: str) -> None:
             assert root([first, fill(Event(), path, 0)]) != root([first, fill(Event(), path, 1)]), path.name
 
 
-def test_leaves_omit_only_what_erasure_or_retention_rewrites() -> None:
-    rewritten = {f"{kind.__name__}.{name}" for kind, names in old_positions._REMOVED_FIELDS.items() for name in names}
-    for kind, groups in texts._TEXTS.items():
-        for path in (path for group in groups for path in group.paths):
-            message = kind.DESCRIPTOR
-            for name in path.split("."):
-                field = message.fields_by_name[name]
-                message = field.message_type
-            rewritten.add(name_of(field))
-    coordinates = {name_of(path.last) for path in PATHS if "itude" in path.last.name}
-    assert (
-        rewritten | coordinates | {"Event.request", "ErasurePostponed.request", "DataAccessed.subject_ids"} == UNSEALED
-    )
+def after_retention(path: FieldPath) -> Event:
+    event = fill(Event(), path, 0)
+    old_positions.rewrite_places(event, old_positions.remove_coordinates)
+    return event
+
+
+def test_retention_removes_labels_items_details_and_proofs_wherever_an_event_holds_them() -> None:
+    contents = {"Item", "StopDetails", "ProofFile", "JobContent", "Position"}
+    for path in PATHS:
+        holders = {field.containing_type.name for field in path.fields}
+        if "Profile" not in holders and (holders & contents or path.last.full_name == "gig.v1.Place.label"):
+            assert after_retention(path) != fill(Event(), path, 0), path.name
+
+
+def test_erasure_or_retention_removes_each_field_that_leaves_omit_wherever_an_event_holds_it() -> None:
+    """Requests and the positions of couriers have their own tests."""
+    erased = Erased("ann", "erased-1", frozenset({"ann"}))
+    for path in PATHS:
+        names = {field.name for field in path.fields}
+        if is_sealed(path) or "request" in names or "_e7" in path.last.name:
+            continue
+
+        event = fill(Event(), path, 1)
+        written_by_ann(event)
+        fill(event, path, 0)
+        before = copy_message(event)
+        clear_people(before)
+        redact_record(event, erased)
+        clear_people(event)
+        assert event != before or after_retention(path) != fill(Event(), path, 0) or "subject_ids" in names, path.name
+
+
+def written_by_ann(record: Any) -> None:
+    """Make ann every person of a record, and the owner of its jobs."""
+    for field in record.DESCRIPTOR.fields:
+        if field.name in {*PERSON_ID_FIELDS, "job_id"} and not field.is_repeated:
+            setattr(record, field.name, "ann")
+        elif field.name in ("by", "ended_by"):
+            setattr(record, field.name, ACTOR_COURIER)
+    for part in iter_submessages(record):
+        written_by_ann(part)
+
+
+def clear_people(record: Any) -> None:
+    for name in PERSON_ID_FIELDS.intersection(record.DESCRIPTOR.fields_by_name):
+        record.ClearField(name)
+    for part in iter_submessages(record):
+        clear_people(part)
 
 
 @given(st.integers(0, 18), st.integers(1, 19))
@@ -139,7 +172,7 @@ def test_a_busy_log_keeps_its_root_when_its_positions_are_rounded_and_removed(si
 
 def forge_unsealed(record: Any, rng: random.Random) -> None:
     """Give another value to everything that leaves omit, at any depth."""
-    for field in (field for field in record.DESCRIPTOR.fields if name_of(field) in UNSEALED):
+    for field in (field for field in record.DESCRIPTOR.fields if field in UNSEALED):
         new = rng.choice(("", "forged")) if field.type == field.TYPE_STRING else rng.randrange(1, 80)
         if field.message_type:
             record.ClearField(field.name)

@@ -12,8 +12,8 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.core.redaction.fields import remove_texts
 from dispatcher.core.redaction.people import Erased
-from dispatcher.core.redaction.texts import remove_texts
 from dispatcher.market import queries
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import get_order_fields

@@ -1,16 +1,20 @@
-"""Remove the texts that a person wrote."""
+"""The table of personal fields: whether erasure, retention or both remove each of them.
+
+Erasure, retention and the leaves of the log's tree all follow it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from enum import Flag, auto
 from typing import Any
 
-from google.protobuf.descriptor import Descriptor
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
 
 from dispatcher.core.exhaustive import require_exhaustive
-from dispatcher.core.messages import get_descriptor, walk_fields
+from dispatcher.core.messages import get_descriptor, resolve_path, walk_fields
 from dispatcher.core.redaction.people import FREE_TEXT_FIELDS, Erased
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -23,17 +27,32 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
 
+class RemovedBy(Flag):
+    """What removes a field: the erasure of a person, or the retention of old events."""
+
+    ERASURE = auto()
+    RETENTION = auto()
+
+
+ERASURE = RemovedBy.ERASURE
+RETENTION = RemovedBy.RETENTION
+BOTH = ERASURE | RETENTION
+
+
 @dataclass(frozen=True, slots=True)
-class _Texts:
-    """A group of text fields or file references in one message type, all by the same author.
+class _Fields:
+    """A group of personal fields in one message type, all by the same author.
 
     Attributes:
         paths: The paths of the fields.
         wrote: Returns whether the erased person wrote them.
+        rewritten: Whether they get another value instead of none, in records.py or in old_positions.py of the log.
     """
 
     paths: tuple[str, ...]
-    wrote: Callable[[Any, Erased], bool]
+    removed_by: RemovedBy
+    wrote: Callable[[Any, Erased], bool] | None = None
+    rewritten: bool = False
 
 
 def _is_client(job: job_pb.Job | series_pb.JobSeries, erased: Erased) -> bool:
@@ -97,43 +116,75 @@ _SPEC_PATHS = (
     "spec.stops.place.label",
     "spec.content",
     "spec.stops.details",
-    "spec.reference",
 )
-_TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
+# Leaves of the tree omit these fields. Add only fields that are new to the contract: an older one would change existing
+# leaves, and with them the checkpoints and receipts that people hold.
+PERSONAL_FIELDS: dict[type[Any], tuple[_Fields, ...]] = {
+    events_pb.Event: (
+        _Fields(("request",), ERASURE, rewritten=True),
+        # Their checksums and lengths reveal the true positions.
+        _Fields(("road_legs",), RETENTION),
+    ),
+    events_pb.ErasurePostponed: (_Fields(("request",), ERASURE, rewritten=True),),
+    # During an erasure, it holds the pseudonym while other events still hold the id.
+    events_pb.DataAccessed: (_Fields(("subject_ids",), ERASURE, rewritten=True),),
+    types_pb.Position: (_Fields(("latitude", "longitude"), RETENTION, rewritten=True),),
+    events_pb.CourierOnline: (_Fields(("latitude_e7", "longitude_e7"), RETENTION, rewritten=True),),
+    events_pb.RoundSettled: (
+        _Fields(("moved_latitude_e7_deltas", "moved_longitude_e7_deltas"), RETENTION, rewritten=True),
+    ),
     job_pb.Job: (
-        _Texts((*_STOP_PATHS, "items", "reference"), _is_client),
-        _Texts(("stops.reason", "stops.cash_taken.reason"), _is_courier),
-        _Texts(("end_reason",), _has_ended_job),
-        _Texts(("proofs",), _is_client_or_courier),
+        _Fields((*_STOP_PATHS, "items"), BOTH, _is_client),
+        _Fields(("reference",), ERASURE, _is_client),
+        _Fields(("stops.reason", "stops.cash_taken.reason"), ERASURE, _is_courier),
+        _Fields(("end_reason",), ERASURE, _has_ended_job),
+        _Fields(("proofs",), BOTH, _is_client_or_courier),
     ),
-    series_pb.JobSeries: (_Texts(_SPEC_PATHS, _is_client),),
+    series_pb.JobSeries: (
+        _Fields(_SPEC_PATHS, BOTH, _is_client),
+        _Fields(("spec.reference",), ERASURE, _is_client),
+    ),
     job_pb.JobChange: (
-        _Texts((*_STOP_PATHS, "attributes.items", "attributes.reference"), _owns_job),
-        _Texts(("stops.reason", "stops.cash_taken.reason"), _is_courier),
-        _Texts(("reason",), _has_answered),
+        _Fields((*_STOP_PATHS, "attributes.items"), BOTH, _owns_job),
+        _Fields(("attributes.reference",), ERASURE, _owns_job),
+        _Fields(("stops.reason", "stops.cash_taken.reason"), ERASURE, _is_courier),
+        _Fields(("reason",), ERASURE, _has_answered),
     ),
-    offer_pb.OfferedJob: (_Texts(("pickup.label",), _owns_job),),
-    events_pb.JobCancelled: (_Texts(("reason",), _has_cancelled),),
-    events_pb.OfferAnswered: (_Texts(("reason",), _is_courier),),
-    events_pb.ReservationAnswered: (_Texts(("reason",), _is_courier),),
-    events_pb.ReservationEnded: (_Texts(("reason",), _is_courier),),
-    events_pb.StopReported: (_Texts(("reason",), _is_courier),),
-    events_pb.StopReport: (_Texts(("cash.reason",), _is_courier),),
-    events_pb.WorkReportedLate: (_Texts(("reason",), _is_courier),),
-    events_pb.JobReleased: (_Texts(("reason",), _is_courier),),
-    events_pb.JobFailed: (_Texts(("reason",), _has_reported_failure),),
-    events_pb.ProofAdded: (_Texts(("proof",), _owns_job_or_is_courier),),
-    events_pb.CourierOffline: (_Texts(("reason",), _is_courier),),
-    events_pb.CourierClosing: (_Texts(("reason",), _is_courier),),
-    courier_pb.Admission: (_Texts(("documents",), _is_courier),),
+    offer_pb.OfferedJob: (_Fields(("pickup.label",), BOTH, _owns_job),),
+    events_pb.JobCancelled: (_Fields(("reason",), ERASURE, _has_cancelled),),
+    events_pb.OfferAnswered: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.ReservationAnswered: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.ReservationEnded: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.StopReported: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.StopReport: (_Fields(("cash.reason",), ERASURE, _is_courier),),
+    events_pb.WorkReportedLate: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.JobReleased: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.JobFailed: (_Fields(("reason",), ERASURE, _has_reported_failure),),
+    events_pb.ProofAdded: (_Fields(("proof",), BOTH, _owns_job_or_is_courier),),
+    events_pb.CourierOffline: (_Fields(("reason",), ERASURE, _is_courier),),
+    events_pb.CourierClosing: (_Fields(("reason",), ERASURE, _is_courier),),
+    courier_pb.Admission: (_Fields(("documents",), ERASURE, _is_courier),),
     people_pb.Profile: (
-        _Texts(("display_name", "phone", "place.label", "place", "roles", "columns"), _is_person),
-        _Texts(("vehicle", "shares_phone"), _is_person),
+        _Fields(("display_name", "phone", "place.label", "place", "roles", "columns"), ERASURE, _is_person),
+        _Fields(("vehicle", "shares_phone"), ERASURE, _is_person),
     ),
-    rating_pb.Rating: (_Texts(("comment", "tags"), _is_rater),),
-    events_pb.ReviewStatementAdded: (_Texts(("statement",), _is_person),),
-    transparency_pb.Review: (_Texts(("statement",), _is_subject),),
+    rating_pb.Rating: (_Fields(("comment", "tags"), ERASURE, _is_rater),),
+    events_pb.ReviewStatementAdded: (_Fields(("statement",), ERASURE, _is_person),),
+    transparency_pb.Review: (_Fields(("statement",), ERASURE, _is_subject),),
 }
+
+
+def _iter_fields(removed_by: RemovedBy) -> Iterator[tuple[FieldDescriptor, _Fields]]:
+    """Yield each field that erasure or retention removes, with its group."""
+    for message, groups in PERSONAL_FIELDS.items():
+        for group in groups:
+            if group.removed_by & removed_by:
+                yield from ((resolve_path(message.DESCRIPTOR, path)[-1], group) for path in group.paths)
+
+
+# The fields that leaves omit, and those that old records lose, wherever their message occurs.
+UNSEALED = frozenset(field for field, _ in _iter_fields(BOTH))
+CLEARED_WHEN_OLD = frozenset(field for field, group in _iter_fields(RETENTION) if not group.rewritten)
 
 
 def _iter_fields_at(message: Descriptor, path: str) -> Iterator[str]:
@@ -169,13 +220,14 @@ def _iter_text_fields(record: Descriptor) -> Iterator[str]:
             yield f"{message.name}.{field.name}"
 
 
-# Fail at import if the log has a free-text field that is neither in _TEXTS nor exempted here.
+# Fail at import if the log has a free-text field that is neither in PERSONAL_FIELDS nor exempted here.
 require_exhaustive(
     {
         name
-        for message, groups in _TEXTS.items()
-        for texts in groups
-        for path in texts.paths
+        for message, groups in PERSONAL_FIELDS.items()
+        for group in groups
+        if group.wrote
+        for path in group.paths
         for name in _iter_fields_at(message.DESCRIPTOR, path)
     },
     _iter_text_fields(get_descriptor(events_pb.Event)),
@@ -206,9 +258,9 @@ require_exhaustive(
 
 def remove_texts(record: Message, erased: Erased) -> None:
     """Remove what the person wrote: labels of places, contents of jobs, comments, tags, reasons, statements."""
-    for texts in _TEXTS.get(type(record), ()):
-        if texts.wrote(record, erased):
-            for path in texts.paths:
+    for group in PERSONAL_FIELDS.get(type(record), ()):
+        if group.wrote and group.wrote(record, erased):
+            for path in group.paths:
                 _clear(record, path)
 
 
