@@ -138,6 +138,7 @@ class Command:
         past: The job, if the market has raised NotInMemory for it.
         conflicts: The ids of the reviews in which the caller has a conflict of interest. They come from the SQL
             projections, because the market forgets old jobs.
+        is_import: Whether the request comes from a row of a file.
     """
 
     request: Message | _OwnRequest
@@ -149,6 +150,7 @@ class Command:
     live: Live = _NothingLive()  # noqa: RUF009 - it has no state
     past: PastJob | None = None
     conflicts: frozenset[str] = frozenset()
+    is_import: bool = False
 
     @property
     def kind(self) -> Kind:

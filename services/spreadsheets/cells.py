@@ -137,7 +137,10 @@ def parse_weight(text: str) -> set[int]:
 
 
 def parse_count(text: str) -> set[int]:
-    """Return the number in "2", "2x" or "2 colis"."""
+    """Return the number in "2", "2x" or "2 colis", or the sum of "small-box=1 big-box=2"."""
+    if re.fullmatch(r"(?:[^=]{1,60}=[0-9]{1,4}(?: |$)){1,20}", text):
+        return {sum(map(int, re.findall(r"=([0-9]+)", text)))} - {0}
+
     match = re.fullmatch(rf"{_NUMBER} ?(?:x|parcels?|packages?|pcs?\.?|colis|pakete?|stück|stk\.?)?", text)
     if not match:
         return set()
@@ -320,3 +323,20 @@ def parse_window(text: str) -> set[tuple[time, time]]:
     if is_12_hour and not start_text.startswith("0") and not re.search("^12.*a", end_text):
         return set(sorted(meanings, key=_compute_length)[:1])
     return meanings
+
+
+def parse_slot(text: str, zone: ZoneInfo) -> set[tuple[Moment, Moment]]:
+    """Return the start and end of a window that can have dates: "5.1.2027 14-16", "5.1.2027 14:00 - 5.1.2027 16:00"."""
+    match = next(filter(None, (form.fullmatch(text) for form in _DATES)), None)
+    if not match:
+        return {(Moment(None, start), Moment(None, end)) for start, end in parse_window(text)}
+    if not match["clock"] or re.search(r"t[\d:.]+-\d\d:?\d\d$", text):  # the dash of ISO 8601 begins a UTC offset
+        return set()
+
+    if windows := parse_window(match["clock"]):
+        days = _parse_date(match, get_zone_country(zone))
+        return {(Moment(day, start), Moment(None, end)) for day in days for start, end in windows}
+
+    start_text, *end_texts = re.split(r" (?:-|to|until|bis) ", text, maxsplit=1)
+    slots = product(parse_moment(start_text, zone), parse_moment("".join(end_texts), zone))
+    return {(start, end) for start, end in slots if start.clock and end.clock and end.day}

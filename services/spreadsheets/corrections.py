@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
+from datetime import date
 from operator import attrgetter
+from zoneinfo import ZoneInfo
 
 from google.protobuf.field_mask_pb2 import FieldMask
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copy_message, value_name
+from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp_us
-from dispatcher.market.job_model.orders import ONE_PARCEL, ONE_PERSON
+from dispatcher.market.job_model.orders import ONE_PARCEL, ONE_PERSON, to_job_spec
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import RowDifference
 from services.addresses.parsing import find_house_number, has_note, is_flat_note, split_note
 from services.addresses.words import to_terms
-from services.spreadsheets.columns import COLUMNS
+from services.spreadsheets.columns import COLUMNS, WINDOWS
 
 # A spreadsheet may round a position by this much (m).
 ROUNDING_M = 2.0
@@ -69,12 +72,21 @@ def apply_corrections(
         if "." in path:  # a mask skips the fields of an absent message
             parent_path = path.rpartition(".")[0]
             attrgetter(parent_path)(row_spec).SetInParent()
-        FieldMask(paths=[path]).MergeMessage(row_spec, new_spec, replace_message_field=True)
+        FieldMask(paths=[path]).MergeMessage(
+            row_spec, new_spec, replace_message_field=True, replace_repeated_field=True
+        )
         differences.append(
             RowDifference(field=key, old=_format_value(key, old_value), new=_format_value(key, new_value))
         )
 
     return new_spec, differences
+
+
+def get_job_day(job: job_pb.Job, zone: ZoneInfo) -> date:
+    """Return the day of a job's first time, or else the day on which it was placed."""
+    spec = to_job_spec(job)
+    times = (spec.pickup_after, spec.pickup_before, spec.dropoff_after, spec.dropoff_before, job.place_time)
+    return to_local_day(next(filter(None, map(timestamp_us, times))), zone)
 
 
 def _merge_notes(old_notes: str, new_notes: str) -> str:
@@ -141,8 +153,9 @@ def _select_compared_columns(
     keys = {*columns} - {"reference", "client", "latitude", "longitude"}
     if "latitude" in columns:
         keys.add("address")
-    if "window" in keys:
-        keys |= {"deliver_after", "deliver_before"}
+    if "first_name" in columns:
+        keys.add("contact")
+    keys |= {key for window in keys & WINDOWS.keys() for key in WINDOWS[window]}
 
     if max(timestamp_us(old_spec.pickup_after), timestamp_us(row_spec.pickup_after)) <= now_us:
         keys.discard("pickup_after")  # neither time is in the future, so both specs ask for an immediate pickup
@@ -150,11 +163,13 @@ def _select_compared_columns(
     yield from (key for key, column in COLUMNS.items() if key in keys and column.field)
 
 
-def _format_value(key: str, value: types_pb.Place | Timestamp | int | str) -> str:
+def _format_value(key: str, value: types_pb.Place | Timestamp | Iterable[job_pb.Item] | int | str) -> str:
     if isinstance(value, types_pb.Place):
         return value.label or f"{value.position.latitude:.5f}, {value.position.longitude:.5f}"
     if isinstance(value, Timestamp):
         return value.ToJsonString() if value.seconds else ""
+    if not isinstance(value, int | str):
+        return ", ".join(f"{item.quantity or 1} × {item.title}" for item in value)
     if key in _ENUMS:
         return value_name(_ENUMS[key], int(value)) if value else ""
     return str(value)

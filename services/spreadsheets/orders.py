@@ -23,11 +23,14 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from services.spreadsheets import cells as parsers
 from services.spreadsheets.cells import Moment, require_one_meaning, tidy
-from services.spreadsheets.columns import COLUMNS, COUNT_KEYS, find_column_by_name
+from services.spreadsheets.columns import ARTICLE_KEYS, COLUMNS, COUNT_KEYS, WINDOWS
+from services.spreadsheets.headings import Naming, clean_heading
 from services.spreadsheets.local_times import count_dates, to_instants, to_unix_us
 from services.spreadsheets.sheets import MAX_SHEET_COLUMNS, Cell, Sheet, build_unreadable_error, read_sheet
 
 MAX_ROWS = 500
+# For comparing the dates of a file with each other.
+_ANY_ZONE = ZoneInfo("UTC")
 # The texts of an order that are not empty, by their keys in COLUMNS.
 Cells = Mapping[str, str]
 NO_ORDERS = 'has no orders: name a column "address" in the first row, and write one order in each row'
@@ -41,12 +44,22 @@ _UNIT = re.compile(rf"{'|'.join(parsers.GRAMS)}|cents?|centimes|cts?|pence|[$€
 
 @dataclass(frozen=True, slots=True)
 class OrderRow:
-    """A row of a file. ``error``: why it cannot be used, whatever its cells mean."""
+    """An order of a file.
+
+    Attributes:
+        row: The number of its first row.
+        cells: Its texts, except those about articles.
+        error: Why it cannot be used, whatever its cells mean.
+        articles: The texts about the article in each of its rows.
+        further_rows: The numbers of its other rows. After a contradiction, ``row`` and this are the two that differ.
+    """
 
     row: int
     cells: Cells
     error: InvalidField | None = None
     is_hidden: bool = False
+    articles: tuple[Cells, ...] = ()
+    further_rows: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,51 +69,13 @@ class OrderList:
     Attributes:
         headings: The file's name for each key of COLUMNS that it has.
         ignored: The headings of the file's other columns.
+        guessed: The keys for which the file has several columns, or one whose cells have decided what it is.
     """
 
     orders: list[OrderRow]
     headings: Mapping[str, str]
     ignored: list[str]
-
-
-@dataclass(frozen=True, slots=True)
-class Naming:
-    """Maps the headings of a file to the keys of COLUMNS.
-
-    Attributes:
-        choices: Headings, each with its key in COLUMNS, or with an empty one to ignore it. The latest choice is last.
-        has_clients: Whether the file is an operator's. In a shop's file, "Client" is the shop's own customer.
-    """
-
-    choices: tuple[tuple[str, str], ...] = ()
-    has_clients: bool = False
-
-    def find_columns(self, headings: Mapping[int, str]) -> dict[str, list[int]]:
-        """Return the column numbers for each key. The user's choice overrides a column that matches by its heading."""
-        columns = defaultdict[str, list[int]](list)
-        chosen_keys = {heading.casefold(): key for heading, key in self.choices}
-        for column, heading in headings.items():
-            if heading.casefold() not in chosen_keys:
-                columns[find_column_by_name(heading) or ""].append(column)
-
-        for chosen_heading, _ in self.choices:
-            name = chosen_heading.casefold()
-            chosen_columns = [column for column, heading in headings.items() if heading.casefold() == name]
-            if chosen_columns:
-                columns[chosen_keys[name]] = chosen_columns
-
-        if not self.has_clients:
-            columns.pop("client", None)
-        return {key: columns[key] for key in COLUMNS if columns[key]}
-
-    def is_header(self, names: Sequence[str]) -> bool:
-        """Return whether the names include a column for the destination: an address or a latitude."""
-        columns = self.find_columns({column: _clean_heading(name) for column, name in enumerate(names)})
-        return "address" in columns or "latitude" in columns
-
-
-def _clean_heading(name: str) -> str:
-    return "".join(filter(str.isprintable, " ".join(name[:100].split())))
+    guessed: list[str]
 
 
 def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
@@ -111,7 +86,7 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
         naming: The user's choice of columns. By default, their headings decide.
 
     Raises:
-        InvalidField: The file cannot be read, has no orders or too many, or has two columns that mean the same.
+        InvalidField: The file cannot be read, or has no orders or too many.
     """
     naming = naming or Naming()
     sheet = read_sheet(content, naming.is_header)
@@ -121,16 +96,14 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
         raise build_unreadable_error(NO_ORDERS)
 
     header_number, *row_numbers = sheet.rows
-    count = len(set(row_numbers) - sheet.hidden_rows)
-    if count > MAX_ROWS:
-        raise build_unreadable_error(f"has {count} orders, and at most {MAX_ROWS} are possible: split it")
-
     header = sheet.rows[header_number]
     width = sheet.widths.get(header_number, MAX_SHEET_COLUMNS)
     used_columns = {column for row in sheet.rows.values() for column in row if column <= width}
-    names = {
-        column: _clean_heading(header.get(column, Cell("")).text) or f"#{column}" for column in sorted(used_columns)
-    }
+    names: dict[int, str] = {}
+    for column in sorted(used_columns):
+        name = clean_heading(header.get(column, Cell("")).text) or f"#{column}"
+        is_repeated = name.casefold() in map(str.casefold, names.values())
+        names[column] = f"{name[:90]} (#{column})" if is_repeated else name
 
     chosen_names = {heading.casefold() for heading, _ in naming.choices}
     visible_names = {
@@ -139,17 +112,20 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
         if column not in sheet.hidden_columns or name.casefold() in chosen_names
     }
 
-    columns = {}
-    for key, (column, *duplicates) in naming.find_columns(visible_names).items():
-        if duplicates:
-            both = f"{shorten_for_error(names[column])!r} and {shorten_for_error(names[duplicates[0]])!r}"
-            raise build_unreadable_error(f"has the columns {both}, which mean the same: rename or delete one")
-        columns[key] = column
+    rows = [sheet.rows[number] for number in row_numbers]
+    texts = {column: [row[column].text for row in rows if column in row] for column in visible_names}
+    columns, guessed = naming.find_columns(visible_names, texts)
+
+    orders = _merge_rows([_build_order(sheet, number, columns, names) for number in row_numbers])
+    count = sum(not order.is_hidden for order in orders)
+    if count > MAX_ROWS:
+        raise build_unreadable_error(f"has {count} orders, and at most {MAX_ROWS} are possible: split it")
 
     return OrderList(
-        orders=[_build_order(sheet, number, columns, names) for number in row_numbers],
+        orders=orders,
         headings={key: names[column] for key, column in columns.items()},
         ignored=[name for column, name in names.items() if column not in columns.values()],
+        guessed=guessed,
     )
 
 
@@ -157,11 +133,13 @@ def _build_order(sheet: Sheet, number: int, columns: Mapping[str, int], names: M
     row = sheet.rows[number]
     cells = {key: row[column] for key, column in columns.items() if column in row}
     # In these columns, a dash stands for an empty cell.
-    for key in ("phone", "persons", "wheelchairs", "weight", "window", *_TIME_KEYS):
+    for key in ("phone", "persons", "wheelchairs", "weight", *WINDOWS, *_TIME_KEYS):
         if key in cells and tidy(cells[key].text) == "-":
             del cells[key]
 
-    order = OrderRow(number, {key: _to_standalone_text(key, cell, names[columns[key]]) for key, cell in cells.items()})
+    texts = {key: _to_standalone_text(key, cell, names[columns[key]]) for key, cell in cells.items()}
+    article = {key: texts.pop(key) for key in ARTICLE_KEYS if key in texts}
+    order = OrderRow(number, texts, articles=(article,) if "items" in article else ())
     if number in sheet.hidden_rows:
         return replace(order, error=InvalidField("", "the row is hidden"), is_hidden=True)
     if row.keys() - names.keys():
@@ -186,6 +164,8 @@ def _to_standalone_text(key: str, cell: Cell, heading: str) -> str:
     """Return the text of a cell, completed so that it can be parsed without its heading and its stored number."""
     if key in ("latitude", "longitude") and cell.number is not None:
         return f"{cell.number:.7f}"  # two shown decimals would move the place by 500 m
+    if key in ("postcode", "phone"):
+        return cell.text.removeprefix("'")  # exports write it so that spreadsheets keep a leading 0
     if key not in ("cash", "weight"):
         return cell.text
 
@@ -200,6 +180,71 @@ def _to_standalone_text(key: str, cell: Cell, heading: str) -> str:
     if key == "weight":  # an unknown unit must not become kilograms
         units += re.findall(r"\((.+)\)", heading)
     return " ".join([text, *units[:1]])
+
+
+# --- The rows of one order
+
+
+def normalize_reference(reference: str) -> str:
+    """Return a reference without its case, and without the zeros that a spreadsheet drops before a number."""
+    return reference.casefold().lstrip("0")
+
+
+def _merge_rows(rows: Sequence[OrderRow]) -> list[OrderRow]:
+    """Return one order for the rows of each client, reference and date.
+
+    A row without a date belongs to the last date above it that has its reference, or else to the first one below.
+    """
+    orders = []
+    groups = defaultdict[tuple[str, str], list[OrderRow]](list)
+    for row in rows:
+        if "reference" in row.cells and not row.is_hidden:
+            groups[row.cells.get("client", ""), normalize_reference(row.cells["reference"])].append(row)
+        else:
+            orders.append(row)
+
+    for group in groups.values():
+        days = [find_order_day(row.cells, _ANY_ZONE) for row in group]
+        current_day = next(filter(None, days), None)
+        rows_by_day = defaultdict[date | None, list[OrderRow]](list)
+        for row, day in zip(group, days, strict=True):
+            current_day = day or current_day
+            rows_by_day[current_day].append(row)
+        orders += map(_join_rows, rows_by_day.values())
+
+    return sorted(orders, key=lambda order: order.row)
+
+
+def _join_rows(rows: Sequence[OrderRow]) -> OrderRow:
+    """Return the order of some rows, with an error if two differ in a column. An empty cell agrees with any other."""
+    first_rows: dict[str, OrderRow] = {}
+    for row in rows:
+        for key, text in row.cells.items():
+            first = first_rows.setdefault(key, row)
+            if key != "reference" and tidy(text) != tidy(first.cells[key]):
+                advice = "correct one, or give each order its own reference"
+                error = InvalidField(key, f"differs in rows {first.row} and {row.row}: {advice}", "REFERENCE_REPEATED")
+                return replace(first, error=error, further_rows=(row.row,))
+
+    return OrderRow(
+        row=rows[0].row,
+        cells={key: row.cells[key] for key, row in first_rows.items()},
+        error=next((row.error for row in rows if row.error), None),
+        articles=tuple(article for row in rows for article in row.articles),
+        further_rows=tuple(row.row for row in rows[1:]),
+    )
+
+
+def parse_items(articles: Sequence[Cells]) -> Iterator[job_pb.Item]:
+    """Yield the items of an order, except those with the quantity 0. A quantity such as "0.5 kg" joins the title."""
+    for article in articles:
+        title = " ".join(article["items"].split())
+        quantity = article.get("quantity", "1")
+        counts = parsers.parse_count(tidy(quantity))
+        if counts:
+            yield job_pb.Item(title=title[:120], quantity=min(counts))
+        elif quantity != "0":
+            yield job_pb.Item(title=f"{quantity} {title}"[:120], quantity=1)
 
 
 # --- One order
@@ -270,7 +315,13 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
     if cells.keys() & {"weight", *COUNT_KEYS}:
         spec.load.CopyFrom(_parse_load(cells, is_ride=is_ride))
 
-    details = job_pb.StopDetails(contact_name=cells.get("contact"), instructions=cells.get("notes"))
+    # The second line of an address names a flat or a firm. Some exports repeat it in the first line.
+    second_line = cells.get("address_2", "")
+    notes = ["" if cells.get("address", "").endswith(f" {second_line}") else second_line, cells.get("notes")]
+    details = job_pb.StopDetails(
+        contact_name=" ".join(cells[key] for key in ("first_name", "contact") if key in cells),
+        instructions=", ".join(filter(None, notes)),
+    )
     if phone := tidy(cells.get("phone", "")):
         expected = "one whole phone number, with its leading 0 or its country code, such as +376 123 456"
         details.phone = require_one_meaning(
@@ -360,19 +411,36 @@ def _parse_moment(key: str, text: str, zone: ZoneInfo) -> Moment:
 
 
 def _parse_moments(cells: Cells, zone: ZoneInfo) -> dict[str, Moment]:
-    """Return the date and the times of an order by key. A window gives the two times of the delivery."""
+    """Return the date and the times of an order by key. A window gives two times."""
     moments = {key: _parse_moment(key, cells[key], zone) for key in ("date", *_TIME_KEYS) if key in cells}
     if "date" in moments and moments["date"].clock not in (None, time()):
         raise InvalidField("date", 'must have no time of day: move it to "pickup from" or "deliver by"', "BAD_TIME")
 
-    if "window" in cells:
-        if "deliver_after" in moments or "deliver_before" in moments:
-            raise InvalidField("window", 'must be empty in a row with "deliver from" or "deliver by"', "BAD_TIME")
-        expected = "a start and an end, such as 06:00-08:00 or 18:00-20:00"
-        start, end = require_one_meaning(parsers.parse_window(tidy(cells["window"])), "window", expected, "BAD_TIME")
-        moments |= {"deliver_after": Moment(None, start), "deliver_before": Moment(None, end)}
+    for key, (start_key, end_key) in WINDOWS.items():
+        if key not in cells:
+            continue
+        if start_key in moments or end_key in moments:
+            verb = start_key.partition("_")[0]
+            raise InvalidField(key, f'must be empty in a row with "{verb} from" or "{verb} by"', "BAD_TIME")
 
-    return moments
+        expected = "a start and an end, such as 06:00-08:00 or 18:00-20:00"
+        slots = parsers.parse_slot(tidy(cells[key]), zone)
+        moments[start_key], moments[end_key] = require_one_meaning(slots, key, expected, "BAD_TIME")
+
+    return {key: moments[key] for key in ("date", *_TIME_KEYS) if key in moments}
+
+
+def find_order_day(cells: Cells, zone: ZoneInfo) -> date | None:
+    """Return the day that an order names, or None if it names none or has an invalid time."""
+    try:
+        return _find_day(_parse_moments(cells, zone))
+    except InvalidField:
+        return None
+
+
+def _find_source(key: str, cells: Cells) -> str:
+    """Return the column that has given a time: its own, or a window."""
+    return next((window for window, keys in WINDOWS.items() if key in keys and window in cells), key)
 
 
 def _find_day(moments: Mapping[str, Moment]) -> date | None:
@@ -388,7 +456,7 @@ def _parse_times(cells: Cells, context: ParseContext, *, is_ride: bool) -> dict[
 
     moments = _parse_moments(cells, zone)
     day = _find_day(moments) or today
-    date_key = next((key for key, moment in moments.items() if moment.day), "date")
+    date_key = next((_find_source(key, cells) for key, moment in moments.items() if moment.day), "date")
     if day < today:
         raise InvalidField(date_key, "must not be in the past", "PAST_SCHEDULE")
 
@@ -399,9 +467,10 @@ def _parse_times(cells: Cells, context: ParseContext, *, is_ride: bool) -> dict[
         if key == "date" or moment.clock is None:
             continue
 
+        source = _find_source(key, cells)
         local = datetime.combine(moment.day or max(day, start.date()), moment.clock)
         if local.year > today.year + 1:
-            raise InvalidField(key if moment.day else date_key, "is too far in the future", "BEYOND_HORIZON")
+            raise InvalidField(source if moment.day else date_key, "is too far in the future", "BEYOND_HORIZON")
 
         is_end = key.endswith("before")
         # A time before the latest start can mean the next day, as in 22:00-01:00. The start of a delivery window that
@@ -415,7 +484,7 @@ def _parse_times(cells: Cells, context: ParseContext, *, is_ride: bool) -> dict[
 
         if not is_end:
             start = local.replace(tzinfo=None)
-        times[key] = _to_instant(key if key in cells else "window", local, zone)
+        times[key] = _to_instant(source, local, zone)
 
     is_appointment = is_ride and "deliver_before" in times and "pickup_before" not in times
     if day > today and not ("pickup_after" in times or "deliver_after" in times or is_appointment):
@@ -439,7 +508,7 @@ def _to_instant(key: str, local: datetime, zone: ZoneInfo) -> int:
 # --- Identities
 
 # The values that can change in a row without a reference, because they are no part of its identity.
-CORRECTABLE_KEYS = frozenset({"persons", "wheelchairs", "weight", "goods"})
+CORRECTABLE_KEYS = frozenset({"persons", "wheelchairs", "weight", "goods", "items"})
 
 
 def compute_identities(orders: Sequence[OrderRow], context: ParseContext) -> list[tuple[str, ...] | InvalidField]:
@@ -452,7 +521,6 @@ def compute_identities(orders: Sequence[OrderRow], context: ParseContext) -> lis
     """
     results: list[tuple[str, ...] | InvalidField] = []
     occurrences = Counter[tuple[str, ...]]()
-    rows_by_reference = defaultdict[tuple[str, ...], list[int]](list)
     for order in _flag_ambiguous_dates(orders, context.zone):
         try:
             identity = _compute_identity(order, context)
@@ -461,24 +529,11 @@ def compute_identities(orders: Sequence[OrderRow], context: ParseContext) -> lis
             continue
 
         client_key = (order.cells.get("client", ""), *identity)
-        if "reference" in order.cells:
-            rows_by_reference[client_key].append(order.row)
-            results.append((*identity, "0"))
+        if "reference" in order.cells and occurrences[client_key]:  # the file names one client in two ways
+            results.append(InvalidField("client", "must be the same in all rows of a reference", "REFERENCE_REPEATED"))
         else:
             results.append((*identity, str(occurrences[client_key])))
         occurrences[client_key] += 1
-
-    # Refuse all rows that share a reference.
-    for index, order in enumerate(orders):
-        result = results[index]
-        if isinstance(result, InvalidField):
-            continue
-
-        rows = rows_by_reference[(order.cells.get("client", ""), *result[:-1])]
-        if len(rows) > 1:
-            other_row = rows[1] if rows[0] == order.row else rows[0]
-            text = f"is also in row {other_row}: give each order its own, or delete one row"
-            results[index] = InvalidField("reference", text, "REFERENCE_REPEATED")
 
     return results
 
@@ -501,7 +556,7 @@ def _flag_ambiguous_dates(orders: Sequence[OrderRow], zone: ZoneInfo) -> Iterato
     dates_by_order = [
         {
             key: match[0]
-            for key in ("date", *_TIME_KEYS)
+            for key in ("date", *_TIME_KEYS, *WINDOWS)
             if (match := re.search(_SLASHED_DATE, order.cells.get(key, "")))
         }
         for order in orders
@@ -525,11 +580,10 @@ def _compute_identity(order: OrderRow, context: ParseContext) -> tuple[str, ...]
     cells = order.cells
     moments = _parse_moments(order.cells, context.zone)
     if "reference" in cells:
-        # Spreadsheets drop the zeros before a number.
-        return "reference", cells["reference"].casefold().lstrip("0"), str(_find_day(moments) or "")
+        return "reference", normalize_reference(cells["reference"]), str(_find_day(moments) or "")
 
     # Normalise the values, so that the identity stays the same if a spreadsheet program opens and saves the file.
-    keys = cells.keys() - {"window", "client", *CORRECTABLE_KEYS}
+    keys = cells.keys() - {*WINDOWS, "client", *CORRECTABLE_KEYS}
     values = {key: " ".join(cells[key].casefold().split()) for key in keys}
     if "parcels" in cells:
         values["parcels"] = str(_parse_count(cells, "parcels"))

@@ -6,7 +6,8 @@ import signal
 from concurrent.futures import BrokenExecutor
 
 from services.runtime.warm_process import WarmProcess
-from services.spreadsheets.orders import Naming, OrderList, read_orders
+from services.spreadsheets.headings import Naming
+from services.spreadsheets.orders import OrderList, read_orders
 from services.spreadsheets.sheets import ZIP_MAGIC, build_unreadable_error
 
 # The longest CSV file, in bytes, that is read in this process. That takes a few milliseconds.

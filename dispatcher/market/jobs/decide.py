@@ -98,6 +98,7 @@ def place(state: MarketState, request: PlaceJobRequest, context: Context) -> str
     """
     if request.HasField("spec"):
         job = place_new(state, context.item_id, request.client_id, request.spec, context)
+        job.imported = context.is_import
     else:
         job = _accept_quote(state, request, context)
 

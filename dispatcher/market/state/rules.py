@@ -30,6 +30,7 @@ class Context(Drafts):
         self.live = command.live
         self.past = command.past
         self.conflicts = command.conflicts
+        self.is_import = command.is_import
 
 
 Rule = TypeVar("Rule", bound=Callable[[MarketState, Any, Context], str])

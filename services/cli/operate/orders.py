@@ -125,6 +125,7 @@ def import_jobs(
     column: Annotated[list[str] | None, _option("What a column is, such as Due=cash. Repeatable.", "NAME=KIND")] = None,
     preview: Preview = False,
     apply_changes: Annotated[bool, typer.Option("--apply-changes", help="Change the jobs whose rows differ.")] = False,
+    repeat: Annotated[bool, typer.Option("--repeat", help="A reference on another day is a new order.")] = False,
     as_json: options.Json = False,
 ) -> None:
     """Place a job for each row of a spreadsheet. Rows that were imported before are compared with their jobs.
@@ -139,6 +140,7 @@ def import_jobs(
         content=file.read_bytes(),
         preview=preview,
         apply_changes=apply_changes,
+        repeat_orders=repeat,
         kind=finding.parse_enum_option(types_pb.JobKind, "--kind", kind),
     )
     for mapping in column or ():
@@ -155,7 +157,12 @@ def import_jobs(
                     request.page_token = page.next_page_token
                     response.rows.extend(page.rows)
                     response.ignored_columns[:] = page.ignored_columns
-                    report(100 * len(response.rows) // page.total_rows)
+                    response.columns.extend(
+                        column
+                        for column in page.columns
+                        if column.column in page.guessed_columns and not page.next_page_token
+                    )
+                    report(min(100, 100 * len(response.rows) // page.total_rows))
         except InvalidRequest as error:
             names = {"content": str(file), "columns": "--column", "client_id": "--client"}
             fail("; ".join(f"{names.get(path, path)}: {text}" for path, text in error.fields.items()), USAGE)
@@ -178,6 +185,7 @@ _STATUSES = {
     job_service_pb.IMPORT_STATUS_CHANGE_ASKED: "waiting for the courier",
     job_service_pb.IMPORT_STATUS_ERROR: "not placed",
     job_service_pb.IMPORT_STATUS_SKIPPED: "hidden and skipped",
+    job_service_pb.IMPORT_STATUS_MISSING: "no longer in the file",
 }
 
 
@@ -188,7 +196,7 @@ def _print_import(result: job_service_pb.ImportJobsResponse, zone: tzinfo) -> No
         if any(match.approximate for match in row.matches):
             outcome += ", approximate"
         table.add_row(
-            str(row.row),
+            str(row.row or ""),
             row.spec.reference,
             format_place(row.spec.dropoff),
             _format_times_and_amounts(row, zone) if row.HasField("fare") else "",
@@ -203,9 +211,15 @@ def _print_import(result: job_service_pb.ImportJobsResponse, zone: tzinfo) -> No
 
     counts = Counter(row.status for row in result.rows)
     summary = ", ".join(f"{counts[status]} {name}" for status, name in _STATUSES.items() if counts[status])
-    typer.echo(f"{pluralise(len(result.rows), 'order')}: {summary}.")
+    typer.echo(f"{pluralise(sum(bool(row.row) for row in result.rows), 'order')}: {summary}.")
     if counts[job_service_pb.IMPORT_STATUS_DIFFERS]:
         typer.echo("To change the jobs that differ, import the file with --apply-changes.")
+    if any(row.is_moved and row.status == job_service_pb.IMPORT_STATUS_DIFFERS for row in result.rows):
+        typer.echo("If the rows with another date are new orders, import the file with --repeat.")
+    if counts[job_service_pb.IMPORT_STATUS_MISSING]:
+        typer.echo("Jobs that are no longer in the file stay, unless you cancel them.")
+    if guesses := ", ".join(f"{column.heading}={column.column}" for column in result.columns):
+        typer.echo(f"Check these columns, and correct them with --column: {guesses}", err=True)
     if result.ignored_columns:
         typer.echo(f"Unknown columns, not imported: {', '.join(result.ignored_columns)}", err=True)
 

@@ -12,6 +12,7 @@ const NAMES = {
   "": gettext("Do not import"),
   reference: gettext("Reference"),
   address: gettext("Address"),
+  address_2: gettext("Second line of the address"),
   house_number: gettext("House number"),
   postcode: gettext("Postcode"),
   city: gettext("City"),
@@ -19,17 +20,21 @@ const NAMES = {
   longitude: gettext("Longitude"),
   pickup: gettext("Pickup"),
   contact: gettext("Recipient"),
+  first_name: gettext("First name"),
   phone: gettext("Phone"),
   notes: gettext("Notes"),
   date: gettext("Date"),
   pickup_after: gettext("Pickup from"),
   pickup_before: gettext("Pickup by"),
+  pickup_window: gettext("Time window of the pickup"),
   deliver_after: gettext("Deliver from"),
   deliver_before: gettext("Deliver by"),
   window: gettext("Time window"),
   ...Object.fromEntries(COUNTS.map(({ name, label }) => [name, label])),
   weight: gettext("Weight"),
   goods: gettext("Goods"),
+  items: gettext("Articles"),
+  quantity: gettext("Quantity of the article"),
   cash: gettext("Cash to collect"),
   proof: gettext("Proof"),
   client: gettext("Client who pays"),
@@ -40,7 +45,14 @@ const kilograms = new Intl.NumberFormat(language, { style: "unit", unit: "kilogr
 export class ColumnChoices {
   chosen = [];
   #fields = el("div", { class: "meanings" });
-  element = el("details", { hidden: true }, el("summary", {}, gettext("Say what each column is")), this.#fields);
+  #advice = el("p", { class: "notice warn" });
+  element = el(
+    "details",
+    { hidden: true },
+    el("summary", {}, gettext("Say what each column is")),
+    this.#advice,
+    this.#fields,
+  );
 
   /** ``hasClients``: a column can name the client. ``changed()``: runs after each choice. */
   constructor(hasClients, changed) {
@@ -60,19 +72,23 @@ export class ColumnChoices {
   }
 
   /**
-   * Show the columns of a response, the unknown ones first. For the same columns, the fields keep place and focus.
+   * Show the columns of a response: the guessed ones, then the unknown ones. For the same columns, the fields keep place and focus.
    * @param {api.ImportJobsResponse} response
    */
-  show({ columns = [], ignoredColumns = [] }) {
-    const meanings = new Map(ignoredColumns.map((heading) => [heading, ""]));
+  show({ columns = [], ignoredColumns = [], guessedColumns = [] }) {
+    const guessed = columns.filter(({ column }) => guessedColumns.includes(column)).map(({ heading }) => heading);
+    this.#advice.textContent = guessed.length
+      ? gettext("Check that these are the right columns: {names}", { names: guessed.join(", ") })
+      : "";
+    const meanings = new Map([...guessed, ...ignoredColumns].map((heading) => [heading, ""]));
     for (const { heading, column } of columns) meanings.set(heading, column);
     const selects = () => [...this.#fields.querySelectorAll("select")];
     if (selects().length !== meanings.size || selects().some(({ name }) => !meanings.has(name)))
       this.#fields.replaceChildren(...[...meanings.keys()].map((heading) => this.#field(heading)));
     for (const select of selects()) select.value = meanings.get(select.name);
     this.element.hidden = !meanings.size;
-    if (meanings.size && !columns.some(({ column }) => ["address", "latitude"].includes(column)))
-      this.element.open = true;
+    const hasAddress = columns.some(({ column }) => ["address", "latitude"].includes(column));
+    if (guessed.length || (meanings.size && !hasAddress)) this.element.open = true;
   }
 
   #field(heading) {
@@ -102,6 +118,7 @@ export function understood({ spec, clientId }, usualClientId) {
     cash: collectMinorUnits && money(minorUnits(collectMinorUnits), market.currency),
     ...Object.fromEntries(COUNTS.map(({ name }) => [name, load[name]])),
     weight: load.weightGrams && kilograms.format(load.weightGrams / 1000),
+    items: spec.content?.items?.map(({ title, quantity }) => `${quantity} × ${title}`).join(", "),
   };
   const lines = Object.entries(values)
     .filter(([, value]) => value)

@@ -29,7 +29,9 @@ const SENTENCES = {
   BAD_CLIENT: gettext("Write the name or id of one of your clients, or say above what this column is."),
   BAD_PROOF: gettext("Write code, photo or signature, or nothing."),
   ALREADY_RATED: gettext("You have already rated this ride."),
-  REFERENCE_REPEATED: gettext("Another row has the same reference. Give each order its own."),
+  REFERENCE_REPEATED: gettext(
+    "These rows have one reference, but differ here. Correct one, or give each order its own reference.",
+  ),
 };
 export const sentenceOf = (reason, fallback) =>
   SENTENCES[reason] ?? `${fallback.charAt(0).toUpperCase()}${fallback.slice(1)}`;

@@ -9,7 +9,9 @@ import { market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js
 import { viewerId } from "/assets/shared/session.js";
 
 const MAX_FILE_BYTES = 512 * 1024;
-const SKIPPED = "IMPORT_STATUS_SKIPPED";
+const [SKIPPED, MISSING] = ["SKIPPED", "MISSING"].map((name) => `IMPORT_STATUS_${name}`);
+// An export of a web shop has dozens of columns that an order does not need.
+const SHOWN_COLUMNS = 8;
 const [DIFFERS, CHANGED, ASKED] = ["DIFFERS", "CHANGED", "CHANGE_ASKED"].map((name) => `IMPORT_STATUS_${name}`);
 const SHOWN_CANDIDATES = 3;
 const [NEW, PLACED, ALREADY] = ["NEW", "PLACED", "ALREADY_IMPORTED"].map((name) => `IMPORT_STATUS_${name}`);
@@ -93,7 +95,15 @@ function matchLine({ field, text = "", found = "", approximate }) {
  * Say why placing or applying a row may be a mistake.
  * @param {api.ImportedRow} row
  */
-function warningOf({ status, wasEdited, similarNumber: number }) {
+function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number }) {
+  if (status === MISSING)
+    return gettext("The file no longer has this order. If a courier has accepted it, cancelling it can cost a fee.");
+  if (status === DIFFERS && isMoved) return gettext("This order is placed for another day. Tick the row to move it.");
+  if (number && spec.reference)
+    return gettext(
+      "Job #{number} has the same reference, address or recipient. If this row replaces it, cancel that job.",
+      { number },
+    );
   if (number)
     return gettext("Job #{number} has the same address or recipient. If this row replaces it, cancel that job.", {
       number,
@@ -112,8 +122,10 @@ class Import {
   #checking = null;
   // The chosen places by question, for the next version of the file.
   #chosen = new Map();
-  // By row, whether the viewer wants its differences.
+  // By job, whether the viewer wants the differences of its row or, if it has no row, its cancellation.
   #ticks = new Map();
+  // The ids of the jobs that this dialog has cancelled.
+  #cancelled = new Set();
   constructor(policy, clientId, onImported) {
     this.onImported = onImported;
     this.error = errorLine();
@@ -130,6 +142,13 @@ class Import {
     this.kind = kinds.select;
     this.kindField = kinds.element;
     this.kind.addEventListener("change", () => this.#check());
+    this.repeats = el("input", { type: "checkbox", onchange: () => this.#check() });
+    this.repeatsField = el(
+      "label",
+      { class: "check", hidden: true },
+      this.repeats,
+      gettext("The rows with another date are new orders"),
+    );
     this.fileName = el("strong", {}, gettext("Drop a CSV or XLSX file here, or choose one"));
     this.progress = el("progress", { hidden: true, "aria-label": gettext("Rows") });
     this.summary = el("div", { class: "buttons", role: "status" });
@@ -176,6 +195,7 @@ class Import {
       el("div", { class: "who" }, this.client.element, this.pickup.element, this.kindField),
       this.target,
       this.columns.element,
+      this.repeatsField,
     );
     const dialog = openDialog(
       gettext("Import orders"),
@@ -205,6 +225,7 @@ class Import {
     this.#rows = [];
     this.#choices.clear();
     this.#ticks.clear();
+    this.repeats.checked = false;
     this.columns.nextFile();
     this.fileName.textContent = file.name;
     this.target.classList.add("filled");
@@ -227,7 +248,8 @@ class Import {
       choices: [...this.#choices.values()],
       // Only the rows whose differences the viewer has seen and left ticked.
       applyChanges: !preview,
-      keptRows: this.#rows.filter((row) => !this.#isToChange(row)).map(({ row }) => row),
+      keptRows: this.#rows.filter((row) => row.row && !this.#isToChange(row)).map(({ row }) => row),
+      repeatOrders: this.repeats.checked,
     };
     const rows = [];
     this.progress.removeAttribute("value");
@@ -241,7 +263,9 @@ class Import {
         this.columns.show(page);
         this.notice.textContent = page.ignoredColumns
           ? gettext("These columns are unknown or hidden, and are not imported: {names}", {
-              names: page.ignoredColumns.join(", "),
+              names:
+                page.ignoredColumns.slice(0, SHOWN_COLUMNS).join(", ") +
+                (page.ignoredColumns[SHOWN_COLUMNS] ? ", …" : ""),
             })
           : "";
       } while (request.pageToken);
@@ -285,12 +309,35 @@ class Import {
     this.settings.disabled = this.result.inert = true;
     try {
       await this.client.save();
+      const deleted = this.#rows.filter((row) => this.#isToCancel(row));
       await this.#send(false);
+      for (const row of deleted) await this.#cancel(row);
     } finally {
+      this.#show(this.#rows);
       this.settings.disabled = this.result.inert = false;
       this.onImported(this.#rows.filter(({ status }) => status === PLACED));
       this.result.focus();
     }
+  }
+
+  /**
+   * Cancel the job of a deleted row. An operator does so in the client's name.
+   * @param {api.ImportedRow} row
+   */
+  async #cancel({ jobId, clientId }) {
+    const request = { requestId: requestId(), reason: gettext("The order is no longer in the file") };
+    if (clientId === viewerId()) await ask("JobService/CancelJob", { ...request, clientId, jobId });
+    else {
+      const { results } = await ask("OperationsService/Intervene", {
+        ...request,
+        operatorId: viewerId(),
+        kind: "INTERVENTION_KIND_CANCEL_JOB",
+        fault: "FAULT_CLIENT",
+        jobIds: [jobId],
+      });
+      if (results[0].error) throw new Error(results[0].error);
+    }
+    this.#cancelled.add(jobId);
   }
 
   /** Use a place for a row whose address is not clear. */
@@ -323,6 +370,8 @@ class Import {
     this.#rows = rows;
     const having = (status) => rows.filter((row) => row.status === status);
     const fresh = having(NEW);
+    const missing = having(MISSING).filter(({ jobId }) => !this.#cancelled.has(jobId));
+    this.repeatsField.hidden = !this.repeats.checked && !having(DIFFERS).some(({ isMoved }) => isMoved);
     const failed = rows.filter(({ error }) => error);
     const rough = rows.filter(({ matches = [] }) => matches.some(({ approximate }) => approximate));
     const counts = [
@@ -330,6 +379,7 @@ class Import {
       [having(PLACED), "good", ngettext("{count} placed", "{count} placed", having(PLACED).length)],
       [having(ALREADY), "", ngettext("{count} already imported", "{count} already imported", having(ALREADY).length)],
       [having(DIFFERS), "warn", gettext("Rows that differ: {count}", { count: having(DIFFERS).length })],
+      [missing, "warn", gettext("No longer in the file: {count}", { count: missing.length })],
       [rough, "warn", ngettext("{count} approximate", "{count} approximate", rough.length)],
       [having(SKIPPED), "warn", gettext("Hidden rows: {count}", { count: having(SKIPPED).length })],
       [failed, "bad", ngettext("{count} with an error", "{count} with errors", failed.length)],
@@ -347,9 +397,14 @@ class Import {
       table(
         "",
         heads,
-        [...new Set([...failed, ...rows.filter((row) => row.differences || row.similarNumber), ...rows])].map((row) =>
-          this.#cells(row),
-        ),
+        [
+          ...new Set([
+            ...failed,
+            ...having(MISSING),
+            ...rows.filter((row) => row.differences || row.similarNumber),
+            ...rows,
+          ]),
+        ].map((row) => this.#cells(row)),
       ),
     );
     this.result.hidden = !rows.length;
@@ -357,14 +412,20 @@ class Import {
   }
 
   /** @param {api.ImportedRow} row */
-  #isToChange({ status, row, wasEdited }) {
-    return status === DIFFERS && (this.#ticks.get(row) ?? !wasEdited);
+  #isToChange({ status, jobId, wasEdited, isMoved }) {
+    return status === DIFFERS && (this.#ticks.get(jobId) ?? !(wasEdited || isMoved));
+  }
+
+  /** @param {api.ImportedRow} row */
+  #isToCancel({ status, jobId }) {
+    return status === MISSING && this.#ticks.get(jobId) && !this.#cancelled.has(jobId);
   }
 
   /** Say on the button what it places and changes, and what that costs. */
   #nameSubmit() {
     const fresh = this.#rows.filter(({ status }) => status === NEW);
     const changes = this.#rows.filter((row) => this.#isToChange(row));
+    const deleted = this.#rows.filter((row) => this.#isToCancel(row));
     const price = money(sum(fresh.map(({ fare }) => minorUnits(fare.minorUnits))), market.currency);
     const added = sum(changes.map((row) => minorUnits(row.fareDifferenceMinorUnits)));
     const parts = [
@@ -372,6 +433,7 @@ class Import {
         ngettext("Place {count} order for {price}", "Place {count} orders for {price}", fresh.length, { price }),
       changes.length && ngettext("Change {count} order", "Change {count} orders", changes.length),
       added && `${added > 0 ? "+" : ""}${money(added, market.currency)}`,
+      deleted.length && ngettext("Cancel {count} order", "Cancel {count} orders", deleted.length),
     ];
     this.submit.textContent = parts.filter(Boolean).join(" · ");
     this.submit.hidden = !this.submit.textContent;
@@ -381,15 +443,19 @@ class Import {
    * Create the differences between a row and its job, with the choice to apply them.
    * @param {api.ImportedRow} row
    */
-  #changes({ row, status, number, wasEdited, differences = [] }) {
+  #changes(row) {
+    const { jobId, status, number, differences = [] } = row;
     const box = el("input", { type: "checkbox" });
-    box.checked = this.#isToChange({ status, row, wasEdited });
+    box.checked = this.#isToChange(row) || this.#isToCancel(row);
     box.addEventListener("change", () => {
-      this.#ticks.set(row, box.checked);
+      this.#ticks.set(jobId, box.checked);
       this.#nameSubmit();
     });
-    const choice = el("label", { class: "check" }, box, gettext("Change #{number}", { number }));
-    return el("div", {}, ...differences.map(differenceLine), status === DIFFERS ? choice : null);
+    const label = {
+      [DIFFERS]: gettext("Change #{number}", { number }),
+      [MISSING]: this.#cancelled.has(jobId) ? null : gettext("Cancel #{number}", { number }),
+    }[status];
+    return el("div", {}, ...differences.map(differenceLine), label && el("label", { class: "check" }, box, label));
   }
 
   /** @param {api.ImportedRow} row */
@@ -397,8 +463,12 @@ class Import {
     const { spec, error, fare, number = "" } = row;
     const dropoff = spec?.dropoff ?? {};
     const { contactName, phone } = spec?.content?.dropoff ?? {};
+    const isCancelled = this.#cancelled.has(row.jobId);
     const results = {
       [SKIPPED]: [gettext("hidden and skipped")],
+      [MISSING]: isCancelled
+        ? [gettext("#{number} cancelled", { number }), "good"]
+        : [gettext("no longer in the file"), "warn"],
       [DIFFERS]: [gettext("differs from #{number}", { number }), "warn"],
       [CHANGED]: [gettext("#{number} changed", { number }), "good"],
       [ASKED]: [gettext("the courier is asked"), "info"],
@@ -412,11 +482,11 @@ class Import {
       dropoff.position ? placeName(dropoff) : (dropoff.address ?? dropoff.label),
       ...[...(row.matches ?? [])].sort((first, other) => first.field.localeCompare(other.field)).map(matchLine),
       el("div", { class: "quiet" }, [contactName, phone].filter(Boolean).join(" · ")),
-      warningOf(row) && el("p", { class: "notice warn" }, warningOf(row)),
+      isCancelled ? null : warningOf(row) && el("p", { class: "notice warn" }, warningOf(row)),
       error && this.#advice(row),
     );
     return [
-      String(row.row),
+      [row.row ?? "–", ...(row.furtherRows ?? [])].join(", "),
       spec?.reference ?? "",
       where,
       [NEW, PLACED].includes(row.status) ? understood(row, this.client.profile?.personId) : this.#changes(row),

@@ -34,16 +34,19 @@ from services.addresses.parsing import split_note
 from services.addresses.recipients import Recipients
 from services.calls.call import Call
 from services.spreadsheets.cells import require_one_meaning, tidy
-from services.spreadsheets.columns import COLUMNS, find_column_by_field
-from services.spreadsheets.corrections import apply_corrections, keep_unchanged_place
+from services.spreadsheets.columns import COLUMNS, WINDOWS, find_column_by_field
+from services.spreadsheets.corrections import apply_corrections, get_job_day, keep_unchanged_place
+from services.spreadsheets.headings import Naming
 from services.spreadsheets.orders import (
     CORRECTABLE_KEYS,
     NO_ORDERS,
-    Naming,
     OrderList,
     OrderRow,
     ParseContext,
     compute_identities,
+    find_order_day,
+    normalize_reference,
+    parse_items,
     parse_job_spec,
     to_twin_identity,
 )
@@ -58,6 +61,8 @@ from services.worker.views.page_tokens import decode_token, encode_token
 MAX_PAGE_ROWS = 50
 # It also ends after the row in which this many wall seconds have passed.
 MAX_PAGE_S = 3.0
+# A file is compared with this many of a client's newest jobs, to find corrected dates and deleted rows.
+COMPARED_JOBS = 1500
 
 
 @dataclass(slots=True, kw_only=True)
@@ -80,8 +85,10 @@ class Import:
     # The client and the identity of each row of the file.
     _rows_in_file: frozenset[tuple[str, object]] = frozenset()
     _recipients: dict[str, Recipients] = field(default_factory=dict)
-    # In a preview: the open jobs without a reference that match no row. An edited row may be a duplicate of one.
-    _unmatched: list[job_pb.Job] = field(default_factory=list)
+    # By client, the newest jobs that match no row. An edited row may belong to one.
+    _unmatched: dict[str, list[job_pb.Job]] = field(default_factory=dict)
+    # The clients with a job that a row matches.
+    _repeating_clients: set[str] = field(default_factory=set)
 
     async def run(self) -> job_service_pb.ImportJobsResponse:
         """Check or place a page of rows. Raises InvalidField for the whole file, and MarketUnavailable."""
@@ -96,11 +103,9 @@ class Import:
         client_ids = (order.cells.get("client", request.client_id) for order in order_list.orders)
         self._columns = frozenset(order_list.headings)
         self._rows_in_file = frozenset(zip(client_ids, row_identities, strict=True))
-        if request.preview:
-            self._unmatched = await self.runtime.read(self._find_unmatched_jobs)
 
         response = job_service_pb.ImportJobsResponse(
-            total_rows=len(order_list.orders), ignored_columns=order_list.ignored
+            total_rows=len(order_list.orders), ignored_columns=order_list.ignored, guessed_columns=order_list.guessed
         )
         for key, heading in order_list.headings.items():
             response.columns.add(heading=heading, column=key)
@@ -112,7 +117,7 @@ class Import:
                 break
 
             order = order_list.orders[index]
-            row = response.rows.add(row=order.row)
+            row = response.rows.add(row=order.row, further_rows=order.further_rows)
             try:
                 await self._import_row(row, order, row_identities[index], context)
             except (InvalidField, WrongState, NotFound, ClientLimitReached) as error:
@@ -120,6 +125,11 @@ class Import:
                 row.error.heading = order_list.headings.get(row.error.column, row.error.column.replace("_", " "))
             await asyncio.sleep(0)  # previewing a row with coordinates may never yield to the event loop
 
+        if not response.next_page_token:
+            for job in await self._find_missing_jobs(order_list.orders, row_identities, context):
+                row = response.rows.add(status=job_service_pb.IMPORT_STATUS_MISSING, client_id=job.client_id)
+                row.spec.reference = job.reference
+                _show_job(row, job)
         return response
 
     async def _read_orders(self) -> OrderList:
@@ -151,21 +161,52 @@ class Import:
     def _build_context(self, market: Market) -> ParseContext:
         return ParseContext(queries.time_zone(market), queries.policy(market).currency_code, self.runtime.clock.now())
 
-    def _find_unmatched_jobs(self, market: Market) -> list[job_pb.Job]:
-        """Return the open jobs of the request's client that have neither a reference nor a row in the file."""
-        ids_in_file = {
-            market.derive_id("import", client_id, *identity)
-            for client_id, identity in self._rows_in_file
-            if isinstance(identity, tuple)
-        }
+    async def _list_unmatched_jobs(self, client_id: str, context: ParseContext) -> list[job_pb.Job]:
+        """Return the newest jobs of a client whose ids belong to no row of the file."""
+        if client_id not in self._unmatched:
+            identities = [row for client, row in self._rows_in_file if client == client_id and isinstance(row, tuple)]
+            identities += [to_twin_identity(identity, context.today) for identity in identities]
+            ids = {self.runtime.market.derive_id("import", client_id, *identity) for identity in identities}
 
-        jobs = []
-        for job in queries.jobs(market).values():
-            if job.client_id != self.call.request.client_id or job.reference or job.job_id in ids_in_file:
-                continue
-            if job.number and job.state not in lifecycle.TERMINAL:
-                jobs.append(job)
-        return jobs
+            pool = await self.runtime.current_tables()
+            jobs = await lookups.list_newest_jobs(pool, self.runtime.market_id, client_id, COMPARED_JOBS)
+            self._unmatched[client_id] = [job for job in jobs if job.job_id not in ids]
+            if any(job.job_id in ids for job in jobs):
+                self._repeating_clients.add(client_id)
+        return self._unmatched[client_id]
+
+    async def _find_missing_jobs(
+        self, orders: list[OrderRow], identities: list[tuple[str, ...] | InvalidField], context: ParseContext
+    ) -> list[job_pb.Job]:
+        """Return the imported jobs whose rows seem to be deleted.
+
+        Only a file that repeats an imported row can lack one, and only on the days that it is about. A job without a
+        reference does not come from a file whose rows all have one, nor the reverse.
+        """
+        missing_jobs = []
+        default_id = self.call.request.client_id
+        for client_id in sorted({order.cells.get("client", default_id) for order in orders}):
+            scopes = set()
+            # A row with an error, or with a corrected date, can still belong to the job with its reference.
+            references = set()
+            for order, identity in zip(orders, identities, strict=True):
+                if order.cells.get("client", default_id) != client_id:
+                    continue
+                if isinstance(identity, tuple):
+                    scopes.add((find_order_day(order.cells, context.zone) or context.today, "reference" in order.cells))
+                if "reference" in order.cells or isinstance(identity, InvalidField):
+                    references.add(normalize_reference(order.cells.get("reference", "")))
+
+            missing_jobs += [
+                job
+                for job in reversed(await self._list_unmatched_jobs(client_id, context))
+                if client_id in self._repeating_clients
+                and job.imported
+                and _is_before_pickup(job)
+                and normalize_reference(job.reference) not in references
+                and (get_job_day(job, context.zone), bool(job.reference)) in scopes
+            ]
+        return missing_jobs
 
     async def _import_row(
         self,
@@ -189,16 +230,18 @@ class Import:
         existing_job = await self._find_job(job_id)
         if existing_job is None:
             existing_job = await self._find_twin(row.client_id, identity, context)
+        if existing_job is None:
+            existing_job = await self._find_on_other_day(row, order, context)
         if existing_job is not None:
             await self._reimport_row(row, order, existing_job, context)
             return
 
-        await self._fill_spec(row, order, context)
         command = Command(
             job_service_pb.PlaceJobRequest(client_id=row.client_id, spec=row.spec),
             item_id=job_id,
             request_key=None if request.preview else self._build_key(job_id),
             caller_id=self.call.caller.person_id,
+            is_import=True,
         )
 
         if request.preview:
@@ -215,11 +258,35 @@ class Import:
                 return
         await self._reimport_row(row, order, existing_job, context)
 
+    async def _find_on_other_day(
+        self, row: job_service_pb.ImportedRow, order: OrderRow, context: ParseContext
+    ) -> job_pb.Job | None:
+        """Return the job that an order had before its date was corrected. If there is none, fill ``row.spec``."""
+        reference = normalize_reference(order.cells.get("reference", ""))
+        day = find_order_day(order.cells, context.zone)
+        jobs = await self._list_unmatched_jobs(row.client_id, context)
+        namesakes = [
+            job for job in jobs if reference and job.imported and normalize_reference(job.reference) == reference
+        ]
+        for job in namesakes:
+            if job.HasField("change") and get_job_day(job, context.zone) == day:  # it was moved before
+                return job
+
+        await self._fill_spec(row, order, context)
+        if self.call.request.repeat_orders:
+            return None
+
+        moved_job = next((job for job in namesakes if _is_before_pickup(job) and _is_similar(row, job)), None)
+        row.is_moved = moved_job is not None
+        if moved_job is None and self.call.request.preview and row.client_id == self.call.request.client_id:
+            similar_jobs = (*namesakes, *(job for job in jobs if not job.reference and _is_similar(row, job)))
+            row.similar_number = next((job.number for job in similar_jobs if job.state not in lifecycle.TERMINAL), 0)
+        return moved_job
+
     async def _preview_row(self, row: job_service_pb.ImportedRow, command: Command) -> None:
         """Write the job that a command would place into ``row``."""
         job = await self.runtime.read_with_routes(lambda market: self._preview_job(market, command))
         _show_job(row, job)
-        row.similar_number = next((other.number for other in self._unmatched if _is_similar(row, other)), 0)
 
         row.status = job_service_pb.IMPORT_STATUS_NEW
         if row.client_id == self.call.request.client_id:
@@ -252,6 +319,8 @@ class Import:
         kind = current_spec.kind if current_spec else request.kind
         policy = queries.policy(market)
         spec.CopyFrom(parse_job_spec(order.cells, kind or get_default_kind(policy), context))
+        if order.articles:
+            spec.content.items.extend(parse_items(order.articles))
         spec.pays_cash = spec.kind == types_pb.JOB_KIND_RIDE and policy.payments.rides_paid_in_car
         if current_spec and not spec.HasField("pickup"):
             spec.pickup.CopyFrom(current_spec.pickup)
@@ -345,7 +414,7 @@ class Import:
         if not columns:
             return
 
-        if not columns & {"pickup_after", "pickup_before", "deliver_after", "deliver_before", "window"}:
+        if not columns & {"pickup_after", "pickup_before", "deliver_after", "deliver_before", *WINDOWS}:
             order = replace(order, cells={key: text for key, text in order.cells.items() if key != "date"})
         await self._fill_spec(row, order, _rewind_context(job, context), to_job_spec(job))
 
@@ -409,7 +478,11 @@ def _is_similar(row: job_service_pb.ImportedRow, job: job_pb.Job) -> bool:
     name = row.spec.content.dropoff.contact_name
     same_position = dropoff.place.position == row.spec.dropoff.position
     same_name = bool(name) and dropoff.details.contact_name == name
-    return job.client_id == row.client_id and (same_position or same_name)
+    return same_position or same_name
+
+
+def _is_before_pickup(job: job_pb.Job) -> bool:
+    return job.state not in lifecycle.TERMINAL and job.state != lifecycle.PICKED_UP
 
 
 def _get_change_status(job: job_pb.Job) -> job_service_pb.ImportStatus.ValueType:

@@ -31,7 +31,8 @@ from tests.support.addresses import ALDOSA, beside, index_of, write_villages
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
-NEW, PLACED, ALREADY, ERROR = job_service_pb.ImportStatus.values()[1:5]
+NEW, PLACED, ALREADY, ERROR, DIFFERS, CHANGED = job_service_pb.ImportStatus.values()[1:7]
+MISSING = job_service_pb.IMPORT_STATUS_MISSING
 HEADER = ["Reference", "Adresse", "Pickup", "Phone"]
 SHOP = "42.5, 1.5"
 HOUSE = "Carrer Major 7"
@@ -178,6 +179,7 @@ def day(market: HandMarket, ahead: int = 0) -> str:
         ("Name", "", ["contact"]),
         ("Cash", "0", ["cash"]),
         ("Weight", "3 kg", ["weight"]),
+        ("Article", "Bread", ["items"]),
         ("Proof", "photo", ["proof"]),
         ("Window", "15:00-17:00", ["deliver_after", "deliver_before"]),
     ],
@@ -245,9 +247,43 @@ async def test_todays_date_makes_no_second_job_while_the_undated_one_is_open(mar
     dated = [*undated, day(market)]
     (first,) = await send(market, shop, as_csv([header, undated]))
     assert statuses(await send(market, shop, as_csv([header, dated]))) == [ALREADY]
-    assert statuses(await send(market, shop, as_csv([header, undated, dated]), preview=True)) == [ALREADY, NEW]
+    both = await send(market, shop, as_csv([header, undated, dated]), preview=True)
+    assert statuses(both) == ([ALREADY] if reference else [ALREADY, NEW])
     await market.jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
     assert statuses(await send(market, shop, as_csv([header, dated]))) == [PLACED]
+
+
+def list_for(market: HandMarket, **days_ahead: int) -> bytes:
+    """Return a file with an order for each reference."""
+    rows = ([reference, HOUSE, SHOP, "", day(market, ahead), "14:00-16:00"] for reference, ahead in days_ahead.items())
+    return as_csv([[*HEADER, "Date", "Window"], *rows])
+
+
+async def test_a_corrected_date_moves_the_job_on_request_and_never_places_a_second_one(market, shop) -> None:
+    first, _ = await send(market, shop, list_for(market, A=2, B=2))
+    corrected = list_for(market, A=3, B=2)
+    moved, same = await send(market, shop, corrected)
+    assert (moved.status, moved.job_id, moved.is_moved, same.status) == (DIFFERS, first.job_id, True, ALREADY)
+    assert [difference.field for difference in moved.differences] == ["deliver_after", "deliver_before"]
+    assert statuses(await send(market, shop, corrected, repeat_orders=True, preview=True)) == [NEW, ALREADY]
+
+    assert statuses(await send(market, shop, corrected, apply_changes=True)) == [CHANGED, ALREADY]
+    await market.jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    assert statuses(await send(market, shop, corrected)) == [ALREADY, ALREADY]
+
+
+async def test_a_deleted_row_is_listed_only_by_a_file_that_repeats_its_day_and_is_never_cancelled(market, shop) -> None:
+    _, deleted = await send(market, shop, list_for(market, A=2, B=2))
+    typed = job_service_pb.PlaceJobRequest(request_id=shop, client_id=shop, spec=deleted.spec)
+    typed.spec.reference = "by phone"
+    await market.jobs.PlaceJob(typed)
+    for status in PLACED, ALREADY:
+        assert statuses(await send(market, shop, list_for(market, C=3))) == [status]
+    assert statuses(await send(market, shop, list_for(market, D=2), preview=True)) == [NEW]
+
+    for _ in range(2):
+        kept, missing = await send(market, shop, list_for(market, A=2), apply_changes=True)
+        assert (kept.status, missing.status, missing.job_id) == (ALREADY, MISSING, deleted.job_id)
 
 
 async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_it(market, shop) -> None:
@@ -343,7 +379,7 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert (code, "orders.csv: has no orders" in output) == (2, True)
     file.write_bytes(as_csv([["address"], [HOUSE], [OTHER]]))
     code, output = await gig("import", str(file))
-    assert (code, output.endswith("2 orders: 1 placed, 1 already imported.")) == (0, True)
+    assert (code, "1 placed, 1 already imported, 1 no longer in the file." in output) == (0, True)
     for cash in 30, 5:
         file.write_bytes(as_csv([["reference", "address", "cash"], ["A", HOUSE, cash]]))
         _, output = await gig("import", str(file))

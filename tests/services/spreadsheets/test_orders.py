@@ -20,7 +20,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE
 from services.edge.pages.assets.translations import CATALOGUE
 from services.spreadsheets.columns import COLUMNS, find_column_by_name
-from services.spreadsheets.orders import ParseContext, compute_identities, parse_job_spec, read_orders
+from services.spreadsheets.orders import ParseContext, compute_identities, parse_items, parse_job_spec, read_orders
 from tests.services.spreadsheets.files import as_csv, as_xlsx
 
 ZONE = ZoneInfo("Europe/Andorra")
@@ -74,11 +74,104 @@ def test_a_dash_for_a_time_a_phone_or_a_weight_means_none() -> None:
     assert read_orders(as_xlsx(rows)).orders[0].cells == {"address": "x"}
 
 
-def test_rows_with_the_same_reference_and_date_name_each_other() -> None:
-    rows = [["ref", "address", "date"], ["A", "x", ""], ["A", "x", "2027-01-06"], ["a", "y", ""]]
-    first, other_day, second = named(as_csv(rows))
+@given(
+    orders=st.lists(st.lists(st.sampled_from(["Bread", "Cake"]), min_size=1, max_size=3), min_size=1, max_size=3),
+    data=st.data(),
+)
+def test_an_order_is_the_same_however_its_values_are_spread_over_its_rows(orders, data) -> None:
+    rows = []
+    expected = {}
+    for number, articles in enumerate(orders):
+        cells = {"address": f"Mill Rd {number}", "date": "2027-01-06", "cash": "5"}
+        places = {key: data.draw(st.sets(st.integers(0, len(articles) - 1), min_size=1)) for key in cells}
+        for index, article in enumerate(articles):
+            rows.append([f"A{number}", article, *(text if index in places[key] else "" for key, text in cells.items())])
+        expected[f"A{number}"] = ({"reference": f"A{number}", **cells}, sorted(articles), None)
+
+    content = as_csv([["Order", "Article", "Address", "Date", "Cash"], *data.draw(st.permutations(rows))])
+    assert expected == {
+        order.cells["reference"]: (order.cells, sorted(item.title for item in parse_items(order.articles)), order.error)
+        for order in read_orders(content).orders
+    }
+
+
+def test_rows_of_one_reference_and_date_that_contradict_each_other_are_named_with_their_column() -> None:
+    rows = [["A", "", "2027-01-06"], ["A", "x", ""], ["a", "y", ""], ["A", "z", "2027-01-07"]]
+    error, other_day = named(as_csv([["ref", "address", "date"], *rows]))
     assert isinstance(other_day, tuple)
-    assert (first.description[:16], second.description[:16]) == ("is also in row 4", "is also in row 2")
+    assert error.message.startswith("address: differs in rows 3 and 4")
+
+
+def test_the_limit_of_a_file_counts_orders_and_not_their_rows() -> None:
+    assert (
+        len(read_orders(as_csv([["ref", "address"], *([number // 2 + 1, "x"] for number in range(600))])).orders) == 300
+    )
+
+
+@pytest.mark.parametrize(
+    ("content", "guessed"),
+    [
+        (
+            "Name,Shipping,Created at,Lineitem quantity,Lineitem name,Billing Name,Billing Street,Billing Address2,"
+            "Billing City,Shipping Name,Shipping Street,Shipping Address1,Shipping City,Shipping Zip,Notes\n"
+            "#71,4.90,2027-01-04,2,Bread,Bo Payer,Bill St 1,Suite 9,Paris,Ann Lee,Mill Rd 12,Mill Rd 12,York,"
+            "'01067,Ring\n"
+            "#71,,2027-01-04,1,Cake,,,,,,,,,,",
+            ["reference", "address", "contact"],
+        ),
+        (
+            "Order Number,Order Date,Customer Note,First Name (Billing),City (Billing),First Name (Shipping),"
+            "Last Name (Shipping),Address 1&2 (Shipping),City (Shipping),Postcode (Shipping),Item #,Item Name,"
+            "Quantity (- Refund)\n"
+            "#71,2027-01-04,Ring,Bo,Paris,Ann,Lee,Mill Rd 12,York,01067,1,Bread,2\n"
+            "#71,2027-01-04,Ring,Bo,Paris,Ann,Lee,Mill Rd 12,York,01067,2,Cake,1\n"
+            "#71,2027-01-04,Ring,Bo,Paris,Ann,Lee,Mill Rd 12,York,01067,3,Refunded tea,0",
+            ["first_name", "items"],
+        ),
+        (
+            "order_id,order_number,billing_address_1,shipping_first_name,shipping_last_name,shipping_address_1,"
+            "shipping_address_2,shipping_postcode,shipping_city,product_name,qty\n"
+            "9,#71,Bill St 1,Ann,Lee,Mill Rd 12,Ring,01067,York,Bread,2\n9,#71,,,,,,,,Cake,",
+            ["reference"],
+        ),
+        (
+            "Nr.;Auftrag;Vorname;Name;Straße;Nr.;PLZ;Ort;Hinweis;Artikel;Menge\n"
+            "1;#71;Ann;Lee;Mill Rd;12;01067;York;Ring;Bread;2\n2;#71;;;;;;;;Cake;1",
+            ["house_number"],
+        ),
+    ],
+    ids=["Shopify", "WooCommerce", "WooCommerce with field names", "a German list"],
+)
+def test_an_export_gives_one_order_to_its_shipping_address_and_names_the_guessed_columns(content, guessed) -> None:
+    listed = read_orders(content.encode())
+    (order,) = listed.orders
+    job = parse_job_spec(order.cells, JOB_KIND_DELIVERY, MORNING)
+    assert (job.reference, job.dropoff.address, listed.guessed) == ("#71", "Mill Rd 12, 01067 York", guessed)
+    assert job.content.dropoff == job_pb.StopDetails(contact_name="Ann Lee", instructions="Ring")
+    assert [(item.quantity, item.title) for item in parse_items(order.articles)] == [(2, "Bread"), (1, "Cake")]
+
+
+def test_a_running_number_is_no_house_number() -> None:
+    for rows in [["Nr.", "Adresse"], [1, "Hospital"]], [["Adresse", "Nr."], ["Mill Rd 12", 1]]:
+        assert read_orders(as_csv(rows)).ignored == ["Nr."]
+
+
+@pytest.mark.parametrize("headings", [("pickup.timeslot", "dropoff.timeslot"), ("Pickup time", "Delivery time")])
+@pytest.mark.parametrize("form", ["2027-01-06 {} - 2027-01-06 {}", "06/01/2027 {} - {}", "6.1.2027 {}-{} Uhr"])
+def test_a_time_slot_in_one_cell_is_a_window(headings, form) -> None:
+    header = ["pickup.address.name", "dropoff.address", "dropoff.address.name", "dropoff.packages", *headings]
+    row = [
+        "Shop",
+        "Mill Rd 12",
+        "Ann",
+        "small-box=1 big-box=2",
+        form.format("10:00", "11:00"),
+        form.format("12:00", "13:00"),
+    ]
+    job = spec(**read_orders(as_csv([header, row])).orders[0].cells)
+    times = (job.pickup_after, job.pickup_before, job.dropoff_after, job.dropoff_before)
+    assert [*map(local, times)] == ["01-06 10:00", "01-06 11:00", "01-06 12:00", "01-06 13:00"]
+    assert (job.content.dropoff.contact_name, job.load.parcels) == ("Ann", 3)
 
 
 def test_every_name_belongs_to_one_column_and_other_columns_are_named() -> None:
@@ -197,7 +290,6 @@ def with_long_text(length: int, cells: int) -> bytes:
     [
         (b"colour\nred\n", 'name a column "address"'),
         (b'address,notes\nx,"open\ny,z\n', "quotation mark in row 2"),
-        (b"address,Adresse\nx,y\n", "mean the same"),
         (b"address\n" + b"x\n" * 501, "at most 500"),
         (b"\xd0\xcf\x11\xe0 and more", "save it as XLSX"),
         (with_long_text(5 << 20, cells=0), "too large when unpacked"),

@@ -171,6 +171,14 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     await page.set_input_files("input[type=file]", file)
     await expect(page.get_by_role("row", name="edited after its import").get_by_role("checkbox")).not_to_be_checked()
 
+    # The second column is for the bill, and the row of B is deleted.
+    shorter = b"Ref;Billing address;Shipping address\nA;Xyzzy;Carrer Major 7"
+    await page.set_input_files("input[type=file]", file | {"buffer": shorter})
+    await expect(page.get_by_role("row", name="Carrer Major 7")).to_contain_text("already imported")
+    await page.get_by_role("row", name="no longer in the file").get_by_role("checkbox").check()
+    await visit.press("Cancel 1 order")
+    await expect(page.locator("#open li")).to_have_count(1)
+
     template = unquote((await page.locator("a[download]").get_attribute("href") or "").partition(",")[2])
     listed = read_orders(f"{template}A".encode())
     assert (len(listed.headings), listed.ignored) == (13, [])
