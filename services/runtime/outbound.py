@@ -1,13 +1,20 @@
-"""Call URLs that users enter, such as webhooks, without letting these users reach private networks."""
+"""Call URLs that users enter, such as webhooks, without letting these users reach private networks.
+
+An endpoint cannot keep the server busy either, whatever it sends and however slowly.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import ipaddress
+import re
 import socket
 from typing import Any
 
 import aiohttp
+from aiohttp.connector import Connection
+
+# --- Addresses
 
 # IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
 TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
@@ -59,8 +66,70 @@ def _open_public_socket(address: tuple[Any, ...]) -> socket.socket:
     return socket.socket(family, kind, protocol)
 
 
+# --- Responses
+
+# The connection ends once a response has come in more bytes or pieces. Each piece costs processor time.
+MAX_RESPONSE_BYTES = 256 << 10
+MAX_RESPONSE_PIECES = 64
+# The bytes in which to look for the status.
+MAX_STATUS_BYTES = 16 << 10
+# Seconds for the headers to follow the status.
+HEADERS_WITHIN_S = 1.0
+# Any informational responses (1xx), then the status.
+_STATUS = re.compile(rb"\A(?:\s*+HTTP/1\.\d 1\d\d.*?\n\r?\n)*+\s*+HTTP/1\.\d ([2-5]\d\d)\s", re.DOTALL)
+
+
+class OnlyStatus(Exception):
+    """A response has a status, but what follows it is damaged, too long or too late."""
+
+    def __init__(self, status: int) -> None:
+        self.status = status
+
+
+class _Response(aiohttp.ClientResponse):
+    """Limits what an endpoint sends, and keeps the status of an unreadable response. No option of aiohttp does that."""
+
+    async def start(self, connection: Connection) -> aiohttp.ClientResponse:
+        """Read the status and the headers. Raises OnlyStatus."""
+        protocol: Any = connection.protocol
+        head = bytearray()
+        status = 0
+        size = 0
+        pieces = 0
+        is_waiting = True
+
+        def receive(data: bytes) -> None:
+            nonlocal status, size, pieces
+            if is_waiting and not status:
+                head.extend(data[: MAX_STATUS_BYTES - len(head)])
+                if match := _STATUS.search(head):
+                    status = int(match[1])
+                    limit.reschedule(asyncio.get_running_loop().time() + HEADERS_WITHIN_S)
+
+            size += len(data)
+            pieces += 1
+            if size > MAX_RESPONSE_BYTES or pieces > MAX_RESPONSE_PIECES:
+                protocol.abort()
+            else:
+                type(protocol).data_received(protocol, data)
+
+        # It stays until the next request, because an endpoint can also send on an idle connection.
+        protocol.data_received = receive
+        try:
+            async with asyncio.timeout(None) as limit:
+                return await super().start(connection)
+        except (aiohttp.ClientError, OSError) as error:
+            if status:
+                raise OnlyStatus(status) from error
+            raise
+        finally:
+            is_waiting = False
+
+
 def open_guarded_session(*, allow_private: bool, **options: Any) -> aiohttp.ClientSession:
     """Return a session that keeps no cookies, and in which no request waits for the connection of another one.
+
+    A request can raise OnlyStatus. Read no body.
 
     Args:
         allow_private: If false, a request to a private network raises ClientConnectorError, whose ``os_error`` is
@@ -72,5 +141,8 @@ def open_guarded_session(*, allow_private: bool, **options: Any) -> aiohttp.Clie
         auto_decompress=False,
         cookie_jar=aiohttp.DummyCookieJar(),
         headers={"User-Agent": "gig-dispatch"},
+        response_class=_Response,
+        max_line_size=MAX_RESPONSE_BYTES,
+        max_field_size=MAX_RESPONSE_BYTES,
         **options,
     )

@@ -24,7 +24,7 @@ from gig.v1.snapshot_pb2 import KeptSubscription
 from services.calls.caller import Caller
 from services.runtime.clock import MarketClock
 from services.runtime.logs import redact_error
-from services.runtime.outbound import find_private_address, open_guarded_session
+from services.runtime.outbound import OnlyStatus, find_private_address, open_guarded_session
 from services.runtime.tasks import end_tasks
 from services.worker.host.memory import Database
 from services.worker.host.sign_outs import wall_us
@@ -204,6 +204,8 @@ class Pushes:
             exact_url = URL(url, encoded=True)
             async with self._session.post(exact_url, data=body, headers=headers, allow_redirects=False) as response:
                 return response.status
+        except OnlyStatus as error:
+            return error.status
         except (aiohttp.ClientError, TimeoutError):
             return 0
 

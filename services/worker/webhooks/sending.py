@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import random
 import re
@@ -13,62 +12,14 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from types import TracebackType
-from typing import Any, Self
+from typing import Self
 from urllib.parse import quote
 
 import aiohttp
-from aiohttp.connector import Connection
 from standardwebhooks import Webhook
 from yarl import URL
 
-from services.runtime.outbound import PrivateAddress, open_guarded_session
-
-# --- Reading the status
-
-# The maximum bytes of a header, and of all informational responses before the status.
-MAX_HEAD_BYTES = 256 << 10
-# Seconds for the headers to follow the status.
-HEADERS_WITHIN_S = 1.0
-# Any informational responses (1xx), then the status.
-_STATUS = re.compile(rb"\A(?:\s*HTTP/1\.\d 1\d\d.*?\n\r?\n)*+\s*HTTP/1\.\d ([2-5]\d\d)\s", re.DOTALL)
-
-
-class _OnlyStatus(Exception):
-    """A response has a status, but what follows it is damaged, too long or too late."""
-
-    def __init__(self, status: int) -> None:
-        self.status = status
-
-
-class _Response(aiohttp.ClientResponse):
-    """Keeps the status of a response that aiohttp cannot read. No option of aiohttp does that."""
-
-    async def start(self, connection: Connection) -> aiohttp.ClientResponse:
-        """Read the status and the headers. Raises _OnlyStatus."""
-        protocol: Any = connection.protocol
-        parse = protocol.data_received
-        head = bytearray()
-        status = 0
-
-        def note_status(data: bytes) -> None:
-            nonlocal status
-            head.extend(data[: MAX_HEAD_BYTES - len(head)])
-            if not status and (match := _STATUS.search(head)):
-                status = int(match[1])
-                limit.reschedule(asyncio.get_running_loop().time() + HEADERS_WITHIN_S)
-            parse(data)
-
-        protocol.data_received = note_status
-        try:
-            async with asyncio.timeout(None) as limit:
-                return await super().start(connection)
-        except (aiohttp.ClientError, OSError) as error:
-            if status:
-                raise _OnlyStatus(status) from error
-            raise
-        finally:
-            del protocol.data_received
-
+from services.runtime.outbound import OnlyStatus, PrivateAddress, open_guarded_session
 
 # --- Sending
 
@@ -123,9 +74,6 @@ class Sender:
         self._session = open_guarded_session(
             allow_private=allow_private,
             timeout=aiohttp.ClientTimeout(total=limit_s, connect=limit_s * CONNECT_SHARE),
-            response_class=_Response,
-            max_line_size=MAX_HEAD_BYTES,
-            max_field_size=MAX_HEAD_BYTES,
         )
 
     async def __aenter__(self) -> Self:
@@ -154,7 +102,7 @@ class Sender:
                 return EndpointResponse(
                     response.status, "", _parse_retry_after(response.headers.get("Retry-After", ""))
                 )
-        except _OnlyStatus as error:
+        except OnlyStatus as error:
             return EndpointResponse(error.status)
         except aiohttp.ConnectionTimeoutError:
             return EndpointResponse(0, "cannot connect", connected=False)

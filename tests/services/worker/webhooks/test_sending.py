@@ -8,8 +8,8 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
+from services.runtime import outbound
 from services.runtime.outbound import is_public
-from services.worker.webhooks import sending
 from services.worker.webhooks.sending import EndpointResponse, Retries, Sender
 from tests.support.receiving import HANG, receiving
 
@@ -52,7 +52,7 @@ async def exchange(response: bytes, target: str = "/", *, closes: bool = True) -
 
 @pytest.mark.parametrize("rest", AFTER_THE_STATUS)
 async def test_a_status_counts_whatever_follows_it(rest: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sending, "HEADERS_WITHIN_S", 0.0)
+    monkeypatch.setattr(outbound, "HEADERS_WITHIN_S", 0.0)
     for before, status, closes in ((b"", 200, False), (HINTS, 202, True), (b"", 500, True)):
         response, _ = await exchange(before + b"HTTP/1.1 %d OK\r\n" % status + AFTER_THE_STATUS[rest], closes=closes)
         assert response.status == status
@@ -61,6 +61,48 @@ async def test_a_status_counts_whatever_follows_it(rest: str, monkeypatch: pytes
 @pytest.mark.parametrize("response", [b"", HINTS, b"HTTP/1.1 2000 OK\r\n\r\n", b"a HTTP/1.1 200 OK\r\n\r\n"], ids=len)
 async def test_a_response_without_a_status_is_a_failure(response: bytes) -> None:
     assert (await exchange(response))[0].status == 0
+
+
+CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
+
+
+@pytest.mark.parametrize(
+    ("first", "drop", "status"),
+    [
+        (b"HTTP/1.1 103 Early Hints\r\nLink: ", b"a", 0),
+        (b"", b"\r\n", 0),
+        (b"", CONTINUE, 0),
+        (b"", CONTINUE * 2000, 0),
+        (b"HTTP/1.1 500 Error\r\nA: ", b"a", 500),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n\r\n", b"a", 200),
+        (b"HTTP/1.1 204 OK\r\n\r\n", CONTINUE, 204),
+    ],
+    ids=["a hint", "empty lines", "many hints", "a flood", "a header", "the body", "after the response"],
+)
+async def test_an_endpoint_that_drips_loses_its_connection_without_a_deadline(
+    first: bytes, drop: bytes, status: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(outbound, "HEADERS_WITHIN_S", 600.0)
+    is_cut_off = asyncio.get_running_loop().create_future()
+
+    async def drip(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"{}")
+        writer.write(first)
+        for _ in range(5000):
+            await asyncio.sleep(0)
+            if writer.is_closing():
+                break
+            writer.write(drop)
+        is_cut_off.set_result(writer.is_closing())
+        writer.transport.abort()
+
+    server = await asyncio.start_server(drip, "127.0.0.1", 0)
+    async with Sender(allow_private=True, limit_s=600) as sender:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        response = await sender.send(url, "whsec_c2VjcmV0", "1", b"{}")
+        assert await is_cut_off
+    server.close()
+    assert response.status == status
 
 
 async def test_a_redirect_is_not_followed() -> None:
