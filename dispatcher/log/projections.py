@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from dispatcher.core.errors import LogRewound, TablesBehind
@@ -214,29 +215,36 @@ class Projections:
                     self._store.check_end(await connection.fetch(query("epochs"), [self._market_id]), rows.sequence)
                 raise TablesBehind(self._market_id, self.sequence)
 
-            await self._insert(connection, "project_jobs", _build_job_rows(rows))
-            await self._insert(connection, "project_clients", [(name,) for name in sorted(rows.clients)])
-            await self._insert(connection, "project_history", rows.history)
-            await self._insert(connection, "project_people", rows.people)
-            await self._insert(connection, "project_texts", rows.texts)
-            await self._insert(connection, "project_pay", rows.pay)
-            await self._insert(connection, "project_accounts", rows.accounts.rows)
-            for name, settlement in rows.accounts.settlements:
-                await connection.execute(query(name), self._market_id, *settlement)
-            await self._insert(connection, "project_shifts", [(key, *row) for key, row in rows.shifts.items()])
-            await self._insert(connection, "project_phases", rows.phases)
-            await self._insert(connection, "project_ratings", [(*key, *row) for key, row in rows.ratings.items()])
-            await self._insert(connection, "project_decisions", rows.decisions)
-            await self._insert(connection, "project_reviews", _build_review_rows(rows))
-            await self._insert(connection, "project_opinions", rows.opinions)
-            await self._insert(connection, "project_accesses", rows.accesses)
+            insert = partial(_insert, connection, self._market_id)
+            await insert("project_jobs", _build_job_rows(rows))
+            await insert("project_clients", [(name,) for name in sorted(rows.clients)])
+            await insert("project_history", rows.history)
+            await insert("project_people", rows.people)
+            await insert("project_texts", rows.texts)
+            await write_pay(connection, self._market_id, rows)
+            await insert("project_phases", rows.phases)
+            await insert("project_ratings", [(*key, *row) for key, row in rows.ratings.items()])
+            await insert("project_decisions", rows.decisions)
+            await insert("project_reviews", _build_review_rows(rows))
+            await insert("project_accesses", rows.accesses)
 
         self.sequence = max(self.sequence, sequence)
 
-    async def _insert(self, connection: Connection, name: str, rows: list[tuple[Any, ...]]) -> None:
-        if rows:
-            columns = map(list, zip(*rows, strict=True))
-            await connection.execute(query(name), self._market_id, *columns)
+
+async def write_pay(connection: Connection, market_id: str, rows: Rows) -> None:
+    """Write the rows from which people are paid and billed. pay_tables.py compares these tables with the log."""
+    await _insert(connection, market_id, "project_pay", rows.pay)
+    await _insert(connection, market_id, "project_accounts", rows.accounts.rows)
+    for name, settlement in rows.accounts.settlements:
+        await connection.execute(query(name), market_id, *settlement)
+    await _insert(connection, market_id, "project_shifts", [(key, *row) for key, row in rows.shifts.items()])
+    await _insert(connection, market_id, "project_opinions", rows.opinions)
+
+
+async def _insert(connection: Connection, market_id: str, name: str, rows: list[tuple[Any, ...]]) -> None:
+    if rows:
+        columns = map(list, zip(*rows, strict=True))
+        await connection.execute(query(name), market_id, *columns)
 
 
 def _build_job_rows(rows: Rows) -> list[tuple[Any, ...]]:

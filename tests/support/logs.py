@@ -7,6 +7,8 @@ from functools import cache
 from unittest import mock
 
 from dispatcher.core.messages import copy_message
+from dispatcher.log.pay_tables import check_pay_tables
+from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogChecker
 from gig.v1.events_pb2 import Event
 from load_tests.simulation import busy_market
@@ -34,3 +36,12 @@ def violations(events: Iterable[Event]) -> list[str]:
     """Return a sentence for each broken invariant of a log."""
     checker = LogChecker()
     return [sentence for event in events for sentence in checker.check(event)]
+
+
+async def table_faults(store: LogStore) -> list[str]:
+    """Return the sentences of `gig log check` about the tables from which people are paid."""
+    async with check_pay_tables(store) as check:
+        async for event in check.log.read():
+            await check.add(event)
+        await check.finish()
+    return check.first_faults

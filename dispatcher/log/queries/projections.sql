@@ -156,3 +156,38 @@ WITH
     people AS (DELETE FROM person_history WHERE market_id = $1),
     texts AS (DELETE FROM event_text WHERE market_id = $1)
 UPDATE projection SET sequence = 0 WHERE market_id = $1
+
+-- name: hide_table
+-- Until the connection discards them, the table's name means an empty copy, and a view shows the stored rows.
+CREATE TEMPORARY VIEW stored_{table} AS TABLE {table};
+CREATE TEMPORARY TABLE {table} (LIKE {table} INCLUDING DEFAULTS INCLUDING INDEXES)
+
+-- name: end_of_pay_tables
+-- The last event that the tables show. The rows count too, so that a lowered mark hides none of them.
+SELECT greatest(
+    0,
+    (SELECT sequence FROM projection WHERE market_id = $1),
+    (SELECT max(sequence) FROM stored_account_entry WHERE market_id = $1),
+    (SELECT max(sequence) FROM stored_pay_line WHERE market_id = $1),
+    (SELECT max(sequence) FROM stored_shift WHERE market_id = $1),
+    (SELECT max(sequence) FROM stored_review_opinion WHERE market_id = $1)
+) AS sequence
+
+-- name: compare_table
+-- The first $3 events and people whose stored rows differ from the copy, and the number of all. The column $2 names the
+-- person. An erasure renames people on the log first, so their rows can still have their id.
+WITH stored AS NOT MATERIALIZED (
+    SELECT * FROM stored_{table} WHERE market_id = $1
+), different AS (
+    SELECT 1 AS side, to_jsonb(added) AS content FROM (TABLE stored EXCEPT ALL TABLE {table}) AS added
+    UNION ALL SELECT -1, to_jsonb(missing) FROM (TABLE {table} EXCEPT ALL TABLE stored) AS missing
+), unmatched AS (
+    SELECT content - $2::text AS content, coalesce(pseudonym, content ->> $2) AS person_id, sum(side) AS surplus
+    FROM different LEFT JOIN erasure
+        ON market_id = $1 AND person_id = content ->> $2 AND pseudonym ~ '^erased-[0-9a-f]+$'
+    GROUP BY 1, 2 HAVING sum(side) <> 0
+)
+SELECT
+    (content ->> 'sequence')::bigint AS sequence, person_id, count(*) OVER () AS count,
+    CASE WHEN min(surplus) > 0 THEN 'added' WHEN max(surplus) < 0 THEN 'missing' ELSE 'changed' END AS fault
+FROM unmatched GROUP BY 1, 2 ORDER BY 1, 2 LIMIT $3

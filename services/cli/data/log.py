@@ -16,19 +16,20 @@ from rich.table import Table
 
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
-from dispatcher.log.ack_log import AckLogError, read_ack_log
+from dispatcher.log.ack_log import Ack, AckCheck, AckLogError, read_ack_log
 from dispatcher.log.audit import find_acts
 from dispatcher.log.event_texts import as_data, format_event_line
 from dispatcher.log.files import open_log, read_log, write_event
+from dispatcher.log.pay_tables import PayTableCheck, check_pay_tables
 from dispatcher.log.privacy import retention
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
-from dispatcher.log.verification import MAX_LISTED_VIOLATIONS, verify_log
+from dispatcher.log.verification import MAX_LISTED_VIOLATIONS, LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
 from services.cli.data.proofs import ProofCheck, ProofFiles, receipt, witness
-from services.cli.failures import USAGE, fail, report_violations
+from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import print_table, show_progress
 from services.cli.stored_log import (
     fetch_log_length,
@@ -40,6 +41,11 @@ from services.cli.stored_log import (
 from services.runtime.settings import Settings
 
 log_app = typer.Typer(help="Export, show, check or audit a market's event log.", no_args_is_help=True)
+
+REBUILD_TABLES = (
+    "Pay and bill nobody from these tables. To build them again from the log, run `gig backup`, and then `gig restore` "
+    "into an empty database."
+)
 
 Out = Annotated[Path, typer.Argument(help="File to write. The ending .gz compresses it.")]
 After = Annotated[int, typer.Option(help="Show only events with a higher number than this.", min=0)]
@@ -133,7 +139,8 @@ async def check(
 
     No event is missing, each job goes through its states in order, no courier is in two places at a time, each offer
     has one answer, and every amount balances. With --journal, the log must also contain each acknowledged change
-    exactly once. Only --proof shows that nobody has rewritten the log. Exit code 1 means that something is wrong.
+    exactly once. Without a file, the tables from which people are paid and billed must agree with the log. Only --proof
+    shows that nobody has rewritten the log. Exit code 1 means that something is wrong.
     """
     try:
         acks = [ack for path in ack_logs or () for ack in read_ack_log(path)]
@@ -141,10 +148,19 @@ async def check(
         fail(str(error), USAGE)
 
     proofs = ProofCheck(proof_files)
-    compared_events = (proofs.add(event) async for event in read_log_events(source, settings, "checking"))
-    verifier = await verify_log(compared_events, acks)
+    if source is None:
+        verifier, tables = await _check_stored(settings, proofs, acks)
+    else:
+        compared_events = (proofs.add(event) async for event in read_log_events(source, settings, "checking"))
+        verifier, tables = await verify_log(compared_events, acks), None
+
     fault_count = len(proofs.faults()) + verifier.violation_count
     first_faults = [*proofs.faults()[:MAX_LISTED_VIOLATIONS], *verifier.first_violations]
+    if tables and tables.fault_count:
+        fault_count += tables.fault_count
+        first_faults += [*tables.first_faults, REBUILD_TABLES]
+    if tables and tables.waiting_events:
+        warn(f"the tables do not show the last {pluralise(tables.waiting_events, 'event')} with pay yet: check again")
 
     if as_json:
         summary = {
@@ -167,6 +183,21 @@ async def check(
             typer.echo(proofs.summary(verifier.events))
 
     report_violations(first_faults, fault_count, "faults")
+
+
+async def _check_stored(settings: Settings, proofs: ProofCheck, acks: list[Ack]) -> tuple[LogVerifier, PayTableCheck]:
+    """Check the market's log and its tables in one pass."""
+    verifier = LogVerifier(AckCheck(acks))
+    async with open_stored_log(settings) as store, check_pay_tables(store) as tables:
+        with show_progress("checking", await fetch_log_length(tables.log)) as report:
+            async for event in tables.log.read():
+                verifier.check(proofs.add(event))
+                await tables.add(event)
+                report(event.sequence)
+        await tables.finish()
+
+    verifier.finish()
+    return verifier, tables
 
 
 log_app.command()(witness)

@@ -26,7 +26,7 @@ from tests.services.served.coop import MONTHS, OLU, Coop
 from tests.sizes import costly
 from tests.support.accounts import open_balances, payment_of
 from tests.support.kit import HERE, intervention, spec
-from tests.support.logs import violations
+from tests.support.logs import table_faults, violations
 from tests.support.stream import go_online
 
 COURIERS = ("bo", "cy")
@@ -224,3 +224,4 @@ async def test_after_everybody_has_paid_what_the_months_say_each_holds_their_due
         assert (purses.own, purses.pouch) == (purses.entitled, Counter())
         assert open_balances(here.market.host.market) == {}
         assert violations(await here.market.log()) == []
+        assert await table_faults(here.market.host.database.store) == []

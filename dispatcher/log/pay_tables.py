@@ -1,0 +1,94 @@
+"""Compare the tables from which people are paid and billed with the log.
+
+The projections' own code writes the expected rows into temporary tables, which have the names of the stored tables and
+hide them on one connection. PostgreSQL then compares both, so that no table needs to fit into memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from dispatcher.core.events import WITH_POSTINGS
+from dispatcher.log.projections import Rows, write_pay
+from dispatcher.log.sql import Connection, fetch_only_row, query, transaction
+from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
+from dispatcher.log.verification import MAX_LISTED_VIOLATIONS
+from gig.v1 import events_pb2 as events_pb
+
+# The tables that ``write_pay`` writes, each with its column that names a person.
+TABLES = {"account_entry": "person_id", "pay_line": "worker_id", "shift": "courier_id", "review_opinion": "reviewer_id"}
+_KINDS = frozenset({*WITH_POSTINGS, "review_opinion_given"})
+
+
+class PayTableCheck:
+    """Checks the tables: call ``add`` for every event of ``log`` in order, then ``finish``.
+
+    Attributes:
+        log: The log, in the same snapshot of the database as the tables.
+        fault_count: The number of all faults.
+        first_faults: Sentences about the first ones of each table.
+        waiting_events: The number of events with pay after the end of the tables. A server writes their rows soon.
+    """
+
+    def __init__(self, connection: Connection, market_id: str, last_sequence: int) -> None:
+        self.log = LogReader(connection, market_id)
+        self.fault_count = 0
+        self.first_faults: list[str] = []
+        self.waiting_events = 0
+        self._connection = connection
+        self._last_sequence = last_sequence
+        self._events: list[events_pb.Event] = []
+
+    async def add(self, event: events_pb.Event) -> None:
+        """Add the rows that the tables must have for an event."""
+        if event.WhichOneof("body") not in _KINDS:
+            return
+        if event.sequence > self._last_sequence:
+            self.waiting_events += 1
+            return
+
+        self._events.append(event)
+        if len(self._events) == READ_BATCH:
+            await self._write()
+
+    async def _write(self) -> None:
+        rows = Rows()
+        for event in self._events:
+            rows.add(event, event.WhichOneof("body") or "", ())
+        await write_pay(self._connection, self.log.market_id, rows)
+        self._events.clear()
+
+    async def finish(self) -> None:
+        """Compare the rows."""
+        await self._write()
+        if self._last_sequence > await self.log.length():
+            self.fault_count += 1
+            self.first_faults.append(f"the tables end at event {self._last_sequence}, which is not on the log")
+
+        for table, person_column in TABLES.items():
+            arguments = self.log.market_id, person_column, MAX_LISTED_VIOLATIONS
+            statement = query("compare_table").format(table=table)
+            rows = await self._connection.fetch(statement, *arguments, timeout=MIGRATION_LIMIT_S)
+            self.fault_count += rows[0]["count"] if rows else 0
+            self.first_faults += [
+                f"event {row['sequence']}: the table {table} has {row['fault']} rows of {row['person_id']!r}"
+                for row in rows
+            ]
+
+
+@asynccontextmanager
+async def check_pay_tables(store: LogStore) -> AsyncIterator[PayTableCheck]:
+    """Begin a check of the log and the tables as they are now. The server may go on."""
+    async with store.pool.acquire() as connection:
+        for table in TABLES:
+            await connection.execute(query("hide_table").format(table=table))
+
+        try:
+            # A read-only transaction can write to temporary tables, and to no others.
+            async with transaction(connection, isolation="repeatable_read", readonly=True):
+                end = await fetch_only_row(connection, "end_of_pay_tables", store.market_id)
+                yield PayTableCheck(connection, store.market_id, end["sequence"])
+        finally:
+            if not connection.is_closed():
+                await connection.execute("DISCARD TEMP")
