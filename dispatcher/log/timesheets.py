@@ -26,7 +26,10 @@ async def fetch_month(
         correction = event.operator_acted
         sheets.setdefault(row["courier_id"], []).append(
             months_pb.TimesheetRow(
-                shift=get_event_shift(event), decision_id=correction.decision_id, reason=correction.intervention.reason
+                shift=get_event_shift(event),
+                sequence=event.sequence,
+                decision_id=correction.decision_id,
+                reason=correction.intervention.reason,
             )
         )
     return sheets

@@ -81,5 +81,6 @@ PAGES: Mapping[str, Collection[Role]] = {
     "session/callback": _EVERYBODY,
     "session/renew": _EVERYBODY,
     "session/token": _EVERYBODY,
+    "session/preview": _EVERYBODY,
     "session/codes": _EVERYBODY,
 }

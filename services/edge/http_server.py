@@ -175,6 +175,7 @@ class HttpServer:
                 web.get("/session", sign_in.session),
                 web.post("/session", sign_in.sign_in),
                 web.delete("/session", sign_in.sign_out),
+                web.post("/session/preview", sign_in.preview),
                 web.post("/session/token", sign_in.issue_token),
                 web.post("/session/codes", sign_in.issue_code),
                 *methods.routes(backend, certificate_required=options.certificate_required),

@@ -65,6 +65,13 @@ async def running_browser() -> AsyncIterator[Browser]:
         await browser.close()
 
 
+async def open_signed_out(page: Page, link: str) -> None:
+    """Open a link after the end of the browser's session, so that the page does not ask whether to replace it."""
+    await page.goto("about:blank")
+    await page.context.clear_cookies()
+    await page.goto(link)
+
+
 async def check_accessible(page: Page, part: str = "html") -> None:
     """Check that the page meets WCAG 2.1 AA in both themes, and shows no internal id. ``part``: a selector."""
     if await page.evaluate("!globalThis.axe"):

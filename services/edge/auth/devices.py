@@ -74,6 +74,22 @@ class Devices:
             raise NoCaller("TOKEN_EXPIRED", "the token has expired: renew it with POST /session/token")
         return caller
 
+    async def identify_invitee(self, code: str) -> Caller:
+        """Return whom the code of an invitation would sign in, without using it. Raises as ``verify_token`` does."""
+        _, caller = await self._fetch_session(code, SessionRequest(identify=code))
+        return caller
+
+    async def fetch_name(self, caller: Caller) -> str:
+        """Return the name in the caller's profile in their first market; empty if there is none. Raises NoCaller."""
+        for market_id in sorted(self._list_markets(caller))[:1]:
+            return (await self._ask(market_id, SessionRequest(check_caller=True), caller)).display_name
+        return ""
+
+    def is_same_person(self, first: Caller, second: Caller) -> bool:
+        """Return whether two callers are one person. In different markets, the same id can name different people."""
+        shares_market = not set(self._list_markets(first)).isdisjoint(self._list_markets(second))
+        return first.person_id == second.person_id and shares_market
+
     async def renew(self, token: str) -> tuple[str, Caller]:
         """Exchange a token or an invitation's code for a new token and its caller. Raises as ``verify_token`` does."""
         # A code works once. This idempotency key lets the edge, and nobody else, repeat the request.

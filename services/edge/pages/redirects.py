@@ -79,6 +79,12 @@ class Redirects:
         The query parameter ``next`` names the page to return to. With ``again``, the provider asks for the password.
         """
         page = _sanitize_return_page(request.query.get("next", ""))
+        # The provider may know another person, and sign them in at once. So only a button of a page may replace a
+        # session. Another site's link comes without the cookie.
+        site = request.headers.get("Sec-Fetch-Site", "same-origin")
+        if site != "same-origin" and (site != "none" or cookies.TOKEN.read(request)):
+            return _redirect(page)
+
         secret = secrets.token_urlsafe(32)
         try:
             discovery = await self._get_discovery()

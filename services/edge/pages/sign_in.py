@@ -70,12 +70,17 @@ class LoginCodes:
         self._codes_by_principal.setdefault(principal, []).append(code)
         return code
 
+    def peek(self, code: str) -> str | None:
+        """Return the token of a code. Return None if the code is unknown, used or expired."""
+        entry = self._codes.get(code)
+        return entry.token if entry and self._now() < entry.expires_s else None
+
     def redeem(self, code: str) -> str | None:
-        """Return the token of a code and delete the code. Return None if the code is unknown, used or expired."""
-        if code not in self._codes:
-            return None
-        entry = self._remove(code)
-        return entry.token if self._now() < entry.expires_s else None
+        """Return what ``peek`` returns, and delete the code."""
+        token = self.peek(code)
+        if code in self._codes:
+            self._remove(code)
+        return token
 
     def _remove(self, code: str) -> Code:
         entry = self._codes.pop(code)
@@ -234,19 +239,39 @@ def _end_session(request: web.Request, response: web.Response) -> None:
         cookies.SIGNED_OUT.write(request, response, "1", SESSION_US / SECOND)
 
 
+async def _read_token(request: web.Request, look_up: Callable[[str], str | None]) -> str:
+    """Return the token or invitation's code in the request's body. ``look_up``: finds the token of a one-time code."""
+    body = await read_body(request, MAX_TOKEN_LENGTH + 2)  # allows a trailing CRLF
+    text = body.decode("utf-8", "replace").strip()
+
+    token = look_up(text) if len(text) == CODE_LENGTH else text
+    if token is None:
+        raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
+    return token
+
+
+async def preview(request: web.Request) -> web.Response:
+    """Return the viewer and the person whom ``sign_in`` would put in their place; no people if they are the same.
+
+    No code is used up. Raises NoCaller.
+    """
+    devices = _get_devices(request)
+    viewer = require_caller(request)
+    token = await _read_token(request, request.app[LOGIN_CODES].peek)
+    identify_other = devices.identify_invitee if token.startswith(CODE) else request.app[ADMISSION].verify_token
+    other = _refuse_key(await identify_other(token))
+
+    callers = () if devices.is_same_person(viewer, other) else (viewer, other)
+    people = [{"person_id": caller.person_id, "display_name": await devices.fetch_name(caller)} for caller in callers]
+    return web.json_response({"people": people}, headers={"Cache-Control": "no-store"})
+
+
 async def sign_in(request: web.Request) -> web.Response:
     """Sign in with a token, a one-time code for a token, or the code of an invitation, in the request's body.
 
     The browser stores the token in a cookie that scripts and other sites cannot use. Raises NoCaller.
     """
-    body = await read_body(request, MAX_TOKEN_LENGTH + 2)  # allows a trailing CRLF
-    token = body.decode("utf-8", "replace").strip()
-
-    if len(token) == CODE_LENGTH:
-        token_of_code = request.app[LOGIN_CODES].redeem(token)
-        if token_of_code is None:
-            raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
-        token = token_of_code
+    token = await _read_token(request, request.app[LOGIN_CODES].redeem)
     if token.startswith(CODE):
         token, _ = await _get_devices(request).renew(token)
 

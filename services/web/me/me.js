@@ -3,8 +3,20 @@ import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
 import { ask, feed, inMarket, loadMarket, requestId } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
 import * as decision from "/assets/shared/decision.js";
-import { $, button, el, figures, icon, onThemeChange, table } from "/assets/shared/elements.js";
-import { epoch, inUnit, localDate, seconds, share, span, useTimeZone, when, words } from "/assets/shared/formats.js";
+import { $, button, el, figures, icon, monthInput, onThemeChange, table } from "/assets/shared/elements.js";
+import {
+  epoch,
+  inUnit,
+  localDate,
+  monthAfter,
+  monthName,
+  seconds,
+  share,
+  span,
+  useTimeZone,
+  when,
+  words,
+} from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
@@ -13,7 +25,7 @@ import { followPolicy } from "/assets/shared/notice.js";
 import { reportForm } from "/assets/shared/reports.js";
 import { timesheet } from "/assets/shared/timesheet.js";
 import { openVehicle } from "/assets/shared/vehicle.js";
-import { saveProof, witness } from "/assets/shared/witness.js";
+import { saveProof, witness, witnessTimesheet } from "/assets/shared/witness.js";
 
 const PAGE = 20;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
@@ -46,10 +58,22 @@ const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "").toLower
 const MIN_DURATION_S = 60;
 const hourly = (amount, spent) => (spent < MIN_DURATION_S ? "–" : moneyOf(amount));
 
+const monthField = monthInput({ "aria-label": gettext("Month"), min: "2000-01", required: true, hidden: true });
+const showsMonth = () => $("period").value === "PERIOD_LENGTH_MONTH";
+/** A day of the chosen period. */
+const chosenDate = () =>
+  showsMonth() && monthField.validity.valid ? `${monthField.value}-01` : localDate(market.time);
+
+function changePeriod() {
+  monthField.hidden = !showsMonth();
+  monthField.value ||= localDate(market.time).slice(0, 7);
+  load();
+}
+
 async function loadStatement() {
   statement = await ask("PayService/GetStatement", {
     workerId: me,
-    period: { date: localDate(market.time), length: $("period").value },
+    period: { date: chosenDate(), length: $("period").value },
   });
   drawHours();
   const { total, tips, held, perOnlineHour, perEngagedHour, jobs, tasks } = statement;
@@ -192,11 +216,13 @@ let shownSheet = "";
 
 async function loadTimesheet() {
   if (viewer.role !== "courier") return;
-  const [year, present] = localDate(market.time).split("-").map(Number);
-  const months = [1, 2].map((back) => new Date(Date.UTC(year, present - back)).toISOString().slice(0, 7));
+  const month = chosenDate().slice(0, 7);
+  const months = [month, monthAfter(month, -1)];
   const sheets = await Promise.all(months.map((month) => ask("PayService/GetTimesheet", { courierId: me, month })));
-  const sheet = sheets[$("timesheet-month").value];
+  const [sheet] = sheets;
   $("timesheet").hidden = !sheets.some(({ rows }) => rows);
+  $("timesheet-month").textContent = monthName(month);
+  witnessTimesheet(month, sheet);
   if (shownSheet === JSON.stringify(sheet)) return; // keep the keyboard focus
   shownSheet = JSON.stringify(sheet);
   const contest = (shiftRow) =>
@@ -396,8 +422,9 @@ function showChange({ time, timeZone = "UTC" }) {
 
 onThemeChange(drawHours);
 if (location.hash === "#today") $("period").value = "PERIOD_LENGTH_DAY";
-$("period").addEventListener("change", load);
-$("timesheet-month").addEventListener("change", load);
+$("period").addEventListener("change", changePeriod);
+$("period").parentElement.after(monthField);
+monthField.addEventListener("change", () => monthField.validity.valid && load());
 $("ask-advice").addEventListener("click", askAdvice);
 $("edit-vehicle").addEventListener("click", () => openVehicle(me, true));
 $("more").addEventListener("click", () => attempt(loadOlder));

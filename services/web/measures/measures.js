@@ -2,7 +2,7 @@
 // people.
 import { startBoards } from "/assets/boards/boards.js";
 import { ask, loadMarket } from "/assets/shared/calls.js";
-import { $, choice, copyField, el, field } from "/assets/shared/elements.js";
+import { $, choice, copyField, el, field, monthInput } from "/assets/shared/elements.js";
 import { startPage } from "/assets/shared/frame.js";
 import { keySection } from "/assets/shared/keys.js";
 import { gettext } from "/assets/shared/language.js";
@@ -41,10 +41,7 @@ function documentsForm() {
     {},
     ["PDF", "HTML", "JSON"].map((name) => [`REPORT_FORMAT_${name}`, name]),
   );
-  // Some browsers show a text field instead of a calendar.
-  const [first, last] = [1, 2].map(() =>
-    el("input", { type: "month", pattern: "2\\d{3}-(0[1-9]|1[0-2])", placeholder: "2027-01" }),
-  );
+  const [first, last] = [monthInput(), monthInput()];
   first.addEventListener("change", () => {
     last.min = first.value;
   });

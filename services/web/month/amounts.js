@@ -20,12 +20,6 @@ export const typedAmount = (amount, { digits } = market.currency) =>
     /** @type {`${number}`} */ (`${minorUnits(amount)}e-${digits}`),
   );
 
-/** A month such as 2027-01 in words. */
-export const monthName = (month) =>
-  new Intl.DateTimeFormat(locale, { month: "long", year: "numeric", timeZone: "UTC" }).format(
-    Date.parse(`${month}-01`),
-  );
-
 /**
  * Return the [name, heading] of the columns in which any of the rows has an amount. The fares or the pay and the total
  * are always there, if the account has them.

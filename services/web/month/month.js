@@ -7,7 +7,6 @@ import {
   framed,
   headsOf,
   isDebt,
-  monthName,
   NETS_AGAINST,
   nameOf,
 } from "/assets/month/amounts.js";
@@ -29,7 +28,7 @@ import {
   table,
   toast,
 } from "/assets/shared/elements.js";
-import { shortTime } from "/assets/shared/formats.js";
+import { monthAfter, monthName, shortTime } from "/assets/shared/formats.js";
 import { gettext, locale, ngettext, pgettext } from "/assets/shared/language.js";
 import { minorUnits, moneyOf, sum } from "/assets/shared/money.js";
 
@@ -90,8 +89,7 @@ export async function showMonth(container) {
     });
   const step = (months) =>
     attempting(error, () => {
-      const [year, month] = summary.month.split("-").map(Number);
-      chosen = new Date(Date.UTC(year, month - 1 + months)).toISOString().slice(0, 7);
+      chosen = monthAfter(summary.month, months);
       return load();
     });
   const later = iconButton("next", gettext("Next month"), step(1), { disabled: true });

@@ -7,7 +7,6 @@ import {
   framed,
   headsOf,
   isDebt,
-  monthName,
   nameOf,
   typedAmount,
 } from "/assets/month/amounts.js";
@@ -16,7 +15,7 @@ import { openTariff } from "/assets/month/tariff.js";
 import { ACCOUNTS } from "/assets/shared/accounts.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field, openDialog, table, toast } from "/assets/shared/elements.js";
-import { shortTime } from "/assets/shared/formats.js";
+import { monthName, shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";

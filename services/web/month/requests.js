@@ -1,7 +1,8 @@
 // Read, export and settle a month.
-import { monthName } from "/assets/month/amounts.js";
+
 import { ask, requestId } from "/assets/shared/calls.js";
 import { saveFile } from "/assets/shared/elements.js";
+import { monthName } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 

@@ -1,8 +1,8 @@
 // The hours and gross wages of a month, and the correction of a timesheet.
-import { amountText, framed, monthName, nameOf } from "/assets/month/amounts.js";
+import { amountText, framed, nameOf } from "/assets/month/amounts.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field, openDialog, table } from "/assets/shared/elements.js";
-import { epoch, localTime, seconds, timestamp, typedTime } from "/assets/shared/formats.js";
+import { epoch, localTime, monthName, seconds, timestamp, typedTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 import { hoursText, shiftTimes, timesheet } from "/assets/shared/timesheet.js";

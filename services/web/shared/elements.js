@@ -133,6 +133,10 @@ export const phoneLink = (phone) => phone && el("a", { href: `tel:${phone.replac
 export const choice = (attributes, options) =>
   el("select", attributes, ...options.map(([value, text]) => el("option", { value }, text)));
 
+/** A field for a month. Some browsers show a text field instead of a calendar. */
+export const monthInput = (attributes = {}) =>
+  el("input", { type: "month", pattern: "2\\d{3}-(0[1-9]|1[0-2])", placeholder: "2027-01", ...attributes });
+
 /** Create a line for errors, which screen readers announce. */
 export const errorLine = () => el("p", { class: "error", role: "alert" });
 

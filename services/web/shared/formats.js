@@ -202,3 +202,15 @@ const VEHICLES = {
 };
 export const vehicleName = (type = "") =>
   VEHICLES[type.replace("VEHICLE_TYPE_", "")] ?? plainName(type, "VEHICLE_TYPE_");
+
+/** A month such as 2027-01 in words. */
+export const monthName = (month) =>
+  new Intl.DateTimeFormat(locale, { month: "long", year: "numeric", timeZone: "UTC" }).format(
+    Date.parse(`${month}-01`),
+  );
+
+/** The month that is so many months after one such as 2027-01. */
+export function monthAfter(month, months) {
+  const [year, number] = month.split("-").map(Number);
+  return new Date(Date.UTC(year, number - 1 + months)).toISOString().slice(0, 7);
+}

@@ -1,6 +1,6 @@
 // Sign the viewer in and out, with a token or at an identity provider, and keep the session alive.
 import { onRefusal, RETRY_MS, readResponse, reopenFeeds } from "/assets/shared/calls.js";
-import { $, attempting, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
+import { $, attempting, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
 const CHECK_MS = 60_000;
@@ -92,11 +92,14 @@ function checkViewer() {
 
 /** The cache with couriers' receipts. Only their own sign-out deletes it, so that the server cannot. */
 export const RECEIPTS = "receipts";
+/** The same for the versions of the shifts that they have seen. */
+export const SHIFTS = "shifts";
+export const forgetPay = () => Promise.allSettled([RECEIPTS, SHIFTS].map((name) => globalThis.caches?.delete(name)));
 
 export async function signOut() {
   const session = await readResponse(await inTurn(() => fetch("/session", { method: "DELETE" })));
   viewer = session;
-  await globalThis.caches?.delete(RECEIPTS).catch(() => {});
+  await forgetPay();
   if (session.sign_out_url) location.assign(session.sign_out_url);
   else startAgain("");
 }
@@ -152,9 +155,46 @@ function secretInAddress() {
   return match && decodeURIComponent(match[1]);
 }
 
-/**
- * Return the viewer, and keep the session alive. A token or a one-time code after # in the address signs in at once.
- */
+/** Resolve to whether the viewer wants to go on as another person. Closing the dialog means no. */
+function askToSwitch(people) {
+  const names = people.map((person) => person.display_name || person.person_id);
+  // Anybody can choose the viewer's name.
+  const [viewer, other] = names[0] === names[1] ? people.map(({ person_id }) => `${names[0]} (${person_id})`) : names;
+  const text = gettext(
+    "You are signed in as {viewer}. This link signs you in as another person, {other}, who then sees what you enter.",
+    { viewer, other },
+  );
+  const dialog = openDialog(
+    gettext("Switch to another person?"),
+    [
+      el("p", {}, text),
+      el(
+        "div",
+        { class: "buttons end" },
+        button(gettext("Switch to {other}", { other }), () => dialog.close("switch")),
+        button(gettext("Stay signed in as {viewer}", { viewer }), () => dialog.close(), {
+          class: "primary",
+          autofocus: true,
+        }),
+      ),
+    ],
+    "narrow",
+  );
+  return new Promise((resolve) => {
+    dialog.addEventListener("close", () => resolve(dialog.returnValue === "switch"));
+  });
+}
+
+/** Return the session after a link's token or code. Another person's session ends only if the viewer agrees. */
+async function followLink(secret, session) {
+  if (session.role) {
+    const { people } = await readResponse(await fetch("/session/preview", { method: "POST", body: secret }));
+    if (people.length && !(await askToSwitch(people))) return session;
+  }
+  return signIn(secret);
+}
+
+/** Return the viewer, and keep the session alive. A token or a one-time code after # in the address signs in. */
 export async function startSession() {
   let notice = sessionStorage.getItem("notice") ?? "";
   let session = null;
@@ -164,10 +204,6 @@ export async function startSession() {
     if (/^#(token|code)=/.test(location.hash)) startAgain("");
   });
   onRefusal(checkViewer);
-  if (secret)
-    session = await signIn(secret).catch((problem) => {
-      notice = problem.message;
-    });
   while (!session) {
     try {
       session = await currentViewer();
@@ -176,6 +212,11 @@ export async function startSession() {
         setTimeout(resolve, RETRY_MS);
       });
     }
+  }
+  try {
+    if (secret) session = await followLink(secret, session);
+  } catch (problem) {
+    notice = problem.message;
   }
   viewer = session;
   checkLater();

@@ -1,12 +1,12 @@
 // Keep the newest checkpoint of the market's log and the courier's receipts, and warn if the past has changed.
 import { ask, marketInAddress } from "/assets/shared/calls.js";
 import { $, button, el, saveFile, showItems } from "/assets/shared/elements.js";
-import { epoch, exactTime, localDate } from "/assets/shared/formats.js";
+import { epoch, exactTime, localDate, monthAfter } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { extendsTree, openCheckpoint, provedLines } from "/assets/shared/merkle.js";
 import { minorUnits, sum } from "/assets/shared/money.js";
 import { markets } from "/assets/shared/names.js";
-import { RECEIPTS, viewerId } from "/assets/shared/session.js";
+import { forgetPay, RECEIPTS, SHIFTS, viewerId } from "/assets/shared/session.js";
 
 const LOGS = "logs";
 const KEPT_RECEIPTS = 100;
@@ -65,7 +65,7 @@ async function advance(log, method, request = {}) {
   const isSameKey = verifierKey === log.newest?.verifierKey;
   if (old && !isSameKey && IS_LOCAL) {
     log.alarms = [];
-    await caches.delete(RECEIPTS);
+    await forgetPay();
   } else if (old && !(isSameKey && (await extendsTree(old, tree, response.consistency)))) {
     const { consistency, rewinds = [] } = response;
     // A rewind that the device knew before explains nothing new.
@@ -100,6 +100,46 @@ async function proves(receipt, { lines = [], transfers = [], total }) {
   return isSum && ofPage.map(String).sort().join() === ofLog.map(String).sort().join();
 }
 
+/**
+ * Return whether a statement lacks a line of its period that one of the receipts has.
+ * @param {api.GetStatementResponse} statement
+ * @param {api.Receipt[]} receipts
+ */
+function lacksLines({ startTime, endTime, lines = [], transfers = [] }, receipts) {
+  const shown = Map.groupBy([...lines, ...transfers], (line) =>
+    String([Date.parse(line.time), line.jobId, minorUnits(line.minorUnits)]),
+  );
+  return receipts.some(({ entries }) => {
+    const keys = entries.flatMap((entry) => {
+      const pay = JSON.parse(entry.pay);
+      const time = Number(BigInt(pay.time_us) / 1000n);
+      const isInPeriod = time >= Date.parse(startTime) && time < Date.parse(endTime);
+      return isInPeriod ? pay.lines.map((line) => String([time, pay.job_id, line.minor_units])) : [];
+    });
+    return [...Map.groupBy(keys, String)].some(([key, held]) => held.length > (shown.get(key)?.length ?? 0));
+  });
+}
+
+/**
+ * Resolve to whether a statement has lost or changed a line of any kept receipt, whatever its period.
+ * @param {api.GetStatementResponse} statement
+ */
+async function hasLostLines(log, statement) {
+  const { startTime, endTime } = statement;
+  const overlapping = (await receiptsAfter(log.alarms.length)).filter(({ url }) => {
+    const [start, end] = url.split("/").slice(-3).map(decodeURIComponent);
+    return start < endTime && end > startTime;
+  });
+  const receipts = await Promise.all(overlapping.map((path) => read(RECEIPTS, path)));
+  if (!lacksLines(statement, receipts)) return false;
+  // A receipt can be newer than the statement.
+  const request = { workerId: viewerId(), startTime, endTime };
+  const again = await ask("PayService/GetStatement", request, AbortSignal.timeout(CALL_MS)).catch(() => statement);
+  return lacksLines(again, receipts);
+}
+
+// Whether the last statement, and the last timesheet, lack something that the device holds.
+const lost = { lines: false, shifts: false };
 // The last statement that was compared with a receipt: its `content`, and the `receipt` if it `agrees`.
 let checked = {};
 
@@ -114,11 +154,8 @@ async function checkReceipt(log, statement) {
   if (content === checked.content) return;
   const { receipt } = await advance(log, "LogService/GetReceipt", { workerId: viewerId(), startTime, endTime });
   const path = pathOf(viewerId(), log.alarms.length, startTime, endTime);
-  const leaves = new Set(receipt.entries?.map(({ leaf }) => leaf));
-  const hasLostLines = (await read(RECEIPTS, path))?.entries.some(({ leaf }) => !leaves.has(leaf));
-  const agrees = !hasLostLines && (await proves(receipt, statement));
-  checked = { content, agrees, receipt };
-  if (!agrees || !leaves.size) return;
+  checked = { content, receipt, agrees: await proves(receipt, statement) };
+  if (lost.lines || !checked.agrees || !receipt.entries) return;
   await write(RECEIPTS, path, receipt);
   const cache = await caches.open(RECEIPTS);
   for (const old of (await receiptsAfter(log.alarms.length)).slice(0, -KEPT_RECEIPTS)) await cache.delete(old);
@@ -137,10 +174,14 @@ export async function witness(statement) {
   const check = async (log) => {
     draw(log);
     if (statement !== latest) return;
+    // A new checkpoint can end the kept receipts. Without one, they still count.
+    const checkpoint = advance(log, "LogService/GetCheckpoint");
+    await Promise.allSettled([checkpoint]);
+    lost.lines = await hasLostLines(log, statement);
     try {
-      await advance(log, "LogService/GetCheckpoint");
+      await checkpoint;
       await checkReceipt(log, statement);
-      receipt = checked.agrees ? checked.receipt : null;
+      receipt = checked.agrees && !lost.lines ? checked.receipt : null;
       log.refused = null;
     } catch (problem) {
       // A lost connection counts too: the server has just sent a statement, and could drop only these calls.
@@ -151,6 +192,39 @@ export async function witness(statement) {
   };
   await withLog(check).catch(() => {}); // the browser may forbid storage
   return receipt;
+}
+
+/** @param {api.GetTimesheetResponse} sheet */
+const versionsOf = ({ rows = [] }) => Object.fromEntries(rows.map((row) => [row.shift.shiftId, Number(row.sequence)]));
+
+/**
+ * Warn if a month's timesheet has lost a shift that this device saw in it, or a correction of one.
+ * @param {string} month
+ * @param {api.GetTimesheetResponse} sheet
+ */
+export async function witnessTimesheet(month, sheet) {
+  if (!isSecureContext || !marketId()) return;
+  const check = async (log) => {
+    const path = () => pathOf(viewerId(), log.alarms.length, month);
+    const lacksShifts = async (versions, before = {}, after = {}) =>
+      Object.entries((await read(SHIFTS, path())) ?? {}).some(
+        ([id, kept]) => !(versions[id] >= kept || before[id] > kept || after[id] > kept),
+      );
+    let versions = versionsOf(sheet);
+    let neighbours = [];
+    if (await lacksShifts(versions)) {
+      // The log may have changed, another tab may have seen a newer sheet, or a correction may have moved a shift.
+      await advance(log, "LogService/GetCheckpoint").catch(() => {});
+      const sheets = [0, -1, 1].map((months) => {
+        const request = { courierId: viewerId(), month: monthAfter(month, months) };
+        return ask("PayService/GetTimesheet", request, AbortSignal.timeout(CALL_MS));
+      });
+      [versions, ...neighbours] = (await Promise.all(sheets)).map(versionsOf);
+    }
+    lost.shifts = await lacksShifts(versions, ...neighbours);
+    if (!lost.shifts) await write(SHIFTS, path(), versions);
+  };
+  await withLog(check).catch(() => {}); // the browser may forbid storage
 }
 
 // --- warnings
@@ -190,9 +264,14 @@ function warningsOf({ newest, alarms, refused }) {
   }));
   return [
     ...changes,
-    checked.agrees === false && {
+    (lost.lines || checked.agrees === false) && {
       title: gettext("Your pay does not match its receipt"),
       text: gettext("The server shows other pay lines than those that it has signed."),
+      save,
+    },
+    lost.shifts && {
+      title: gettext("Your timesheet has lost a shift"),
+      text: gettext("This device has seen a shift or a correction that the server no longer shows."),
       save,
     },
     isRefused && {

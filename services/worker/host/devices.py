@@ -10,7 +10,7 @@ from dispatcher.core.errors import NoCaller
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, set_time, timestamp, timestamp_us
 from dispatcher.market import Market, queries
-from dispatcher.market.people.devices import build_signed_out_error, get_token
+from dispatcher.market.people.devices import build_invalid_code_error, build_signed_out_error, get_token
 from dispatcher.market.state.devices import KEY_KINDS
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import bus_pb2 as bus_pb
@@ -112,7 +112,7 @@ async def respond(runtime: MarketRuntime, request: bus_pb.SessionRequest, caller
     await runtime.read(lambda _market: runtime.sign_outs.check(caller))
     if request.sign_out and caller.device_id:
         await sign_out(runtime, caller.person_id, caller.device_id)
-    return bus_pb.SessionResponse()
+    return bus_pb.SessionResponse(display_name=queries.profile(runtime.market, caller.person_id).display_name)
 
 
 async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> bus_pb.SessionResponse:
@@ -140,6 +140,8 @@ async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> bus_pb.Ses
 
 def _build_session(market: Market, token: str) -> bus_pb.SessionResponse:
     record = queries.find_device(market, parse_device_id(token), wall_us())
+    if token.startswith(CODE) and (record is None or record.token.token_hash != hash_token(token)):
+        raise build_invalid_code_error()
     if record is None:
         raise build_signed_out_error()
 

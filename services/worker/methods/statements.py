@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from calendar import monthrange
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -240,7 +241,7 @@ def parse_bounds(
 
 
 def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -> tuple[int, int]:
-    """Return the local midnights that bound a day or week, in microseconds. Allows for daylight saving time."""
+    """Return the local midnights that bound a day, week or month, in microseconds, with daylight saving time."""
     try:
         day = date.fromisoformat(period.date)
     except ValueError as error:
@@ -254,4 +255,7 @@ def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -
     if period.length == pay_pb.PERIOD_LENGTH_WEEK:
         day = day - timedelta(days=day.weekday())
         days = 7
+    elif period.length == pay_pb.PERIOD_LENGTH_MONTH:
+        day = day.replace(day=1)
+        _, days = monthrange(day.year, day.month)
     return day_start_us(day, zone), day_start_us(day + timedelta(days=days), zone)

@@ -54,6 +54,14 @@ async def role(http) -> Any:
     return (await (await http.get("/session")).json())["role"]
 
 
+@pytest.mark.parametrize("site", ["cross-site", "same-site", "none"])
+async def test_a_link_starts_no_sign_in_that_could_replace_a_session(http, idp, site: str) -> None:
+    await signed_in(http, idp)
+    headers = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate"}
+    response = await http.get("/session/start?next=/me", headers=headers, allow_redirects=False)
+    assert response.headers["Location"] == "/me"
+
+
 async def test_a_session_with_a_large_token_is_renewed_and_ended(http, idp) -> None:
     page = "/courier?market=a%20b#x!"
     assert (await signed_in(http, idp, page, groups="x" * 4000)).headers["Location"] == page

@@ -12,11 +12,13 @@ import pytest
 from playwright.async_api import CDPSession, Page, expect
 from typer.testing import CliRunner
 
+from gig.client import AsyncOperatorClient, Server
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1.people_service_pb2 import SetProfileRequest
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.cli.main import app
-from tests.support.browser import check_accessible
+from tests.support.browser import check_accessible, open_signed_out
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online
 
@@ -80,7 +82,7 @@ async def test_an_address_with_an_unknown_market_asks_the_viewer_to_choose_one(m
 async def test_the_workers_page_shows_the_work_in_the_chosen_market(markets: TwoMarkets) -> None:
     page = markets.page
     token = markets.server.wallet.token("courier", "bo")
-    await page.goto(markets.address(f"/me?market=paris#token={token}"))
+    await open_signed_out(page, markets.address(f"/me?market=paris#token={token}"))
     await expect(page.locator("#hours-text")).to_contain_text("online")
     await expect(page.locator("#standing")).to_contain_text("good standing")
     await expect(page).to_have_url(markets.address("/me?market=paris"))
@@ -105,9 +107,7 @@ async def test_an_invitation_opens_its_market_once_and_the_page_tells_of_a_sign_
         return json.loads(outcome.stdout)
 
     link = (await gig("invite", role, "ivy", "--json"))["link"]
-    await page.goto("about:blank")
-    await page.context.clear_cookies()
-    await page.goto(link)
+    await open_signed_out(page, link)
     await expect(page.locator("#menu")).to_contain_text(f"Signed in as {role} ivy")
     await expect(page.locator("#connection")).to_have_class("live")
     await expect(page).to_have_url(markets.address(path))
@@ -118,3 +118,31 @@ async def test_an_invitation_opens_its_market_once_and_the_page_tells_of_a_sign_
     await page.goto("about:blank")
     await page.goto(link)
     await expect(page.locator("#sign-in .error")).to_contain_text("was used before: ask for a new one")
+
+
+async def test_a_link_replaces_another_persons_session_only_after_a_question(markets: TwoMarkets) -> None:
+    page = markets.page
+    wallet = markets.server.wallet
+    server = Server(markets.server.target, "paris")
+    async with AsyncOperatorClient(server, "olu", wallet.token("operator", "olu")) as operator:
+        await operator.call(SetProfileRequest(person_id="ned", display_name="Ned Flint"))
+        own, again, other = [(await operator.invite(name, ["client"])).link for name in ("amy", "amy", "ned")]
+    token_link = markets.address(f"/orders#token={wallet.token('client', 'ned')}")
+
+    await open_signed_out(page, own)
+    for link, key in ((again, ""), (other, "Enter"), (token_link, "Escape")):
+        await expect(page.locator("#menu")).to_contain_text("amy")
+        await page.goto("about:blank")
+        await page.goto(link)
+        if key:
+            await expect(page.get_by_role("dialog")).to_contain_text("signed in as amy. This link")
+            await page.keyboard.press(key)
+    await expect(page.locator("#menu")).to_contain_text("amy")
+
+    await page.goto("about:blank")
+    await page.goto(other)
+    await expect(page.get_by_role("dialog")).to_be_visible()
+    await check_accessible(page, "dialog")
+    await page.get_by_role("button", name="Switch to Ned Flint").click()
+    await expect(page.locator("#menu")).to_contain_text("Signed in as client")
+    assert (await (await page.request.get(markets.address("/session"))).json())["person_id"] == "ned"

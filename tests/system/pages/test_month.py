@@ -13,7 +13,7 @@ from playwright.async_api import Browser, expect
 from gig.client import AsyncOperatorClient
 from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
-from tests.support.browser import check_accessible
+from tests.support.browser import check_accessible, open_signed_out
 from tests.system.pages.desk import POLICY, TIME_ZONE, act, confirm, running_desk
 
 HERE = (20.0, 30.0)
@@ -126,7 +126,7 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
         await page.get_by_role("button", name="Confirm").click()
         await expect(held.locator("tbody .open")).to_have_text("$34.00")
 
-        await page.goto(f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
+        await open_signed_out(page, f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
         await expect(page.locator("#account")).to_have_text(
             f"Pay: you are owed ${pay - 1:.2f}. You hold $34.00 in cash to hand in."
         )

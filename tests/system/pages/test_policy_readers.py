@@ -19,7 +19,7 @@ from gig.v1.transparency_service_pb2 import GetMarketMeasuresRequest
 from services.calls.access import PAGES
 from services.calls.caller import bearer
 from services.reports import files
-from tests.support.browser import check_accessible
+from tests.support.browser import check_accessible, open_signed_out
 from tests.support.translations import ENGLISH_WORDS
 from tests.system.pages.charts import find_panel, read_all_measures
 from tests.system.pages.conftest import DemoServer, Seen
@@ -128,7 +128,7 @@ async def test_a_representative_and_a_courier_download_their_documents(desk: Des
     report = await download("Download")
     assert (report.form, report.request.kind, report.request.since) == ("json", "authority", date(2001, 2, 1))
 
-    await screen.goto(f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
+    await open_signed_out(screen, f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
     notice = await download("Full notice (PDF)")
     assert (notice.form, notice.request.kind) == ("pdf", "notice")
 

@@ -231,6 +231,17 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
             await expect(warnings.locator("h2")).to_have_text(["The records cannot be checked"] if days else [])
         await page.unroute_all()
 
+        # The device keeps no receipt of these periods yet, and the server's new ones agree with its statements.
+        moving = "UPDATE pay_line SET time = time {} interval '1 year' WHERE worker_id = 'di'"
+        await run_sql(platform.databases.primary, moving.format("-"))
+        await page.get_by_label("Period", exact=True).select_option(label="a month")
+        await expect(warnings).to_contain_text(MISMATCH)
+        assert "the table pay_line has changed rows of 'di'" in (await platform.check()).stderr
+        await run_sql(platform.databases.primary, moving.format("+"))
+        await page.get_by_label("Month", exact=True).fill("2020-02")
+        await expect(page.locator("#pay-figures")).to_contain_text("$0.00")
+        await expect(warnings).to_be_hidden()
+
         for change in ("UPDATE pay_line SET minor_units = minor_units - 1", "DELETE FROM pay_line"):
             await run_sql(platform.databases.primary, f"{change} WHERE worker_id = 'di'")
             await page.reload()

@@ -15,7 +15,7 @@ from gig.v1.operations_service_pb2 import GetClientTariffRequest, SetClientTarif
 from gig.v1.policy_pb2 import Tariff
 from gig.v1.series_pb2 import ListSeriesRequest
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, running_server
-from tests.support.browser import check_accessible
+from tests.support.browser import check_accessible, open_signed_out
 from tests.support.zones import collection, square
 from tests.system.pages.conftest import VIEWPORT
 
@@ -47,7 +47,7 @@ async def window(browser: Browser) -> AsyncIterator[Page]:
 
 async def sign_in(page: Page, server: ServerProcess, role: str, person_id: str) -> None:
     async with AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as operator:
-        await page.goto((await operator.invite(person_id, [role])).link)
+        await open_signed_out(page, (await operator.invite(person_id, [role])).link)
 
 
 async def press(page: Page, name: str) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncpg
 from playwright.async_api import Browser, expect
 
 from tests.support.browser import check_accessible
@@ -45,3 +46,11 @@ async def test_a_shift_with_a_break_is_corrected_and_contested(browser: Browser)
         await bo.page.get_by_label("What is wrong with it?").fill("I was at work")
         await bo.page.get_by_role("button", name="Contest this decision").click()
         await expect(bo.page.locator("#contested")).to_contain_text("A human will answer")
+
+        warnings = bo.page.locator("#log-warnings")
+        await expect(warnings).to_be_hidden()
+        database = await asyncpg.connect((desk.process.data_dir / "database.url").read_text())
+        await database.execute("UPDATE shift SET sequence = shift_id")  # the version before the correction
+        await database.close()
+        await bo.page.reload()
+        await expect(warnings.locator("h2")).to_have_text(["Your timesheet has lost a shift"])

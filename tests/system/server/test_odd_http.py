@@ -20,6 +20,7 @@ PATHS = (
     "/readyz",
     "/session",
     "/session/codes",
+    "/session/preview",
     "/assets/plotly.min.js",
     "/assets/",
     "/api/PageService/WatchPublicPicture",

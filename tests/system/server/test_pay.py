@@ -84,6 +84,11 @@ async def test_a_day_a_week_and_a_job_are_parts_of_the_same_ledger(jobs, pay, ov
     end = past.end_time.ToDatetime(UTC)
     assert (start, end) == (datetime(2025, 3, 10, 4, tzinfo=UTC), datetime(2025, 3, 17, 4, tzinfo=UTC))
 
+    month = pay_pb.CalendarPeriod(length=pay_pb.PERIOD_LENGTH_MONTH, date="2025-03-12", time_zone="America/New_York")
+    march = await statement(pay, bo.courier_id, period=month)
+    bounds = march.start_time.ToDatetime(UTC), march.end_time.ToDatetime(UTC)
+    assert bounds == (datetime(2025, 3, 1, 5, tzinfo=UTC), datetime(2025, 4, 1, 4, tzinfo=UTC))
+
     earlier = await statement(
         pay,
         bo.courier_id,

@@ -110,6 +110,7 @@ async def test_jobs_money_ratings_wages_and_the_reservation_carry_over(directory
             assert [rating.stars for rating in response.ratings] == stars
 
         timesheet = await operator.call(GetTimesheetRequest(courier_id="wes", month="2100-01"))
+        timesheet.rows[0].ClearField("sequence")  # version 0.3.0 did not report it
         assert timesheet == ParseDict(EXPECTED["timesheet"], GetTimesheetResponse())
 
         rae = await operator.courier("rae")
