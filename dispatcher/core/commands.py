@@ -96,10 +96,12 @@ class PastJob:
 
     Attributes:
         rated: Each side whose rating has taken effect, and whether that rating was hidden before.
+        events: The events of the job, the newest first, if the market has asked for them.
     """
 
     job: job_pb.Job
     rated: tuple[tuple[int, bool], ...] = ()
+    events: tuple[events_pb.Event, ...] = ()
 
 
 class _OwnRequest(Protocol):

@@ -77,11 +77,15 @@ class NotFound(DispatchError):
 
 
 class NotInMemory(NotFound):
-    """A job is not in memory. If it ended long ago, load it from the SQL projections and decide the command again."""
+    """A job is not in memory. If it ended long ago, load it from the SQL projections and decide the command again.
 
-    def __init__(self, job_id: str) -> None:
+    With ``needs_events``, the rule also needs the job's events, which are never in memory.
+    """
+
+    def __init__(self, job_id: str, *, needs_events: bool = False) -> None:
         super().__init__("job", job_id)
         self.job_id = job_id
+        self.needs_events = needs_events
 
 
 class WrongState(DispatchError):

@@ -245,6 +245,7 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
         "ready_reported": EventKind(_JOB, "job_id", "reporter_id", _PROGRESS, jobs="job_id"),
         "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
+        "job_corrected": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "cash_reported": EventKind(_JOB, "job_id", "report.courier_id", Use.NONE, jobs="job_id"),
         "work_reported_late": EventKind(_JOB, "job_id", "courier_id", Use.STREAM, jobs="job_id"),
@@ -374,7 +375,7 @@ def _get_replanned_courier(body: events_pb.StopChanged, _jobs: Jobs) -> list[str
 
 
 _PAST_JOB_BODIES = require_known_keys(
-    frozenset({"tip_added", "job_refunded", "lost_job_completed", "review_decided", "proof_added"}),
+    frozenset({"tip_added", "job_refunded", "job_corrected", "lost_job_completed", "review_decided", "proof_added"}),
     BODIES,
     "events that change jobs of the past",
 )

@@ -9,7 +9,7 @@ from dispatcher.core.events import BODIES
 from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.explain.narrator import Describe, Narrator, capitalise, describe_as
 from dispatcher.explain.sentences import name_stop
-from dispatcher.explain.timeline.jobs import describe_cash_taken, describe_late_completion
+from dispatcher.explain.timeline.jobs import describe_cash_taken, describe_correction, describe_late_completion
 from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -120,6 +120,7 @@ _EFFECTS: Mapping[str, Describe] = require_known_keys(
         "job_completed": describe_as(N_("Job {job} is completed.")),
         "cash_reported": lambda body, narrator: describe_cash_taken(body.report, narrator),
         "lost_job_completed": describe_late_completion,
+        "job_corrected": describe_correction,
         "job_queued": describe_as(N_("Job {job} waits for a courier again, at its price.")),
         "job_handed_over": describe_as(N_("{courier} hands job {job} over.")),
         "job_cancelled": describe_as(N_("Job {job} is cancelled.")),

@@ -51,7 +51,7 @@ _VENDOR_PICKUP_MASK = FieldMask(
 )
 
 # The fields that identify the client of a job. A series shows which jobs have the same client.
-_CLIENT_FIELDS = ("client_id", "entered_by", "series_id")
+_CLIENT_FIELDS = ("client_id", "entered_by", "series_id", "replaced_by", "replaces")
 # What a courier sees of a job only while it is in progress, besides the details of its stops.
 _CONTENT_FIELDS = ("reference", "items", "change", "client_name", "client_phone")
 

@@ -85,6 +85,13 @@ INTERVENTIONS = require_exhaustive(
         transparency_pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
         transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("An operator corrected your timesheet."),
         transparency_pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
+        transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_(
+            "An operator corrected the cash of job {jobs} from {earlier_cash} to {cash}."
+        ),
+        transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("An operator added a charge to job {jobs}."),
+        transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_(
+            "An operator found that job {jobs} was not delivered, and reversed its money. A new job delivers the goods."
+        ),
         transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_(
             "An operator settled {amount} of your account: {reference}."
         ),
@@ -391,9 +398,12 @@ def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
         return language.gettext("An operator chose the courier of {count} jobs.", count=len(intervention.job_ids))
 
     transfer = next(iter(body.postings.transfers), types_pb.Posting())
-    transfer_amount = ""
-    if intervention.person_id:
-        transfer_amount = quantities.format_amount(abs(transfer.minor_units), body.postings.currency_code, language)
+    currency = body.postings.currency_code
+    amounts = {
+        "amount": abs(transfer.minor_units),
+        "cash": intervention.cash_minor_units,
+        "earlier_cash": intervention.earlier_cash_minor_units,
+    }
 
     message = _FOLLOW_UP_STEPS.get((intervention.step, intervention.has_new_place), INTERVENTIONS[intervention.kind])
     return language.gettext(
@@ -402,8 +412,8 @@ def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
         notice=intervention.notice,
         stop=name_stop(intervention.stop, intervention.stop_id, language),
         zone=intervention.zone,
-        amount=transfer_amount,
         reference=transfer.rule,
+        **{name: quantities.format_amount(amount, currency, language) for name, amount in amounts.items() if currency},
     )
 
 

@@ -13,6 +13,7 @@ from dispatcher.log.store import FROM_THE_END, to_sql_time
 from dispatcher.money.accounts import TRANSFERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.webhook_service_pb2 import Webhook
@@ -318,12 +319,18 @@ async def find_people_by_text(pool: asyncpg.Pool, market_id: str, condition: str
 
 
 async def fetch_history(
-    pool: asyncpg.Pool, market_id: str, job_or_person_id: str, before: int, limit: int, *, of_job: bool
+    pool: asyncpg.Pool, market_id: str, job_or_person_id: str, before: int, limit: int | None, *, of_job: bool
 ) -> list[events_pb.Event]:
     """Return the events of a job or of a person below a sequence, the newest first."""
     name = "history_of_job" if of_job else "history_of_person"
     rows = await pool.fetch(query(name), market_id, job_or_person_id, before, limit)
     return [events_pb.Event.FromString(row["body"]) for row in rows]
+
+
+async def fetch_file_policy(pool: asyncpg.Pool, market_id: str, file_id: str) -> policy_pb.Policy:
+    """Return the policy that was last published from a file, or else the market's first policy."""
+    event = events_pb.Event.FromString(await pool.fetchval(query("policy_of_file"), market_id, file_id))
+    return event.policy_set.policy if event.HasField("policy_set") else event.policy_announced.policy
 
 
 async def list_webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[Webhook]:

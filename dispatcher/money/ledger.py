@@ -5,6 +5,7 @@ A leg is the posting to one account. Legs of the platform and of tax have an emp
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from dispatcher.core.formatting import format_choice
@@ -24,6 +25,8 @@ EXPENSE = types_pb.PRICE_LINE_KIND_EXPENSE
 PASSED_ON = frozenset({TIP, EXPENSE})
 CANCELLATION = types_pb.PRICE_LINE_KIND_CANCELLATION
 WAGES = types_pb.PRICE_LINE_KIND_WAGES
+ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
+REFUND = types_pb.PRICE_LINE_KIND_REFUND
 
 CLIENT = types_pb.ACCOUNT_CLIENT
 COURIER = types_pb.ACCOUNT_COURIER
@@ -287,7 +290,7 @@ def build_adjustment_postings(
     if not amount:
         return None
 
-    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, why=why)
+    line = types_pb.PriceLine(kind=ADJUSTMENT, minor_units=amount, why=why)
     return build_platform_payment(account, holder_id, currency, line)
 
 
@@ -299,7 +302,7 @@ def compute_refundable(job: job_pb.Job) -> int:
 
 def build_refund_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
     """Return the postings of a refund. The platform bears it, less the reversed tax. The courier keeps the pay."""
-    kind = types_pb.PRICE_LINE_KIND_REFUND
+    kind = REFUND
     refunded = job.money.refunded_minor_units
     tax = _compute_refunded_tax(job, refunded + amount) - _compute_refunded_tax(job, refunded)
 
@@ -320,6 +323,57 @@ def _compute_refunded_tax(job: job_pb.Job, refunded: int) -> int:
     if not fare:
         return 0
     return div_round_half_up(job.money.tax_minor_units * min(refunded, fare), fare)
+
+
+def build_charge_postings(job: job_pb.Job, charge: int, pay: int, tax_basis_points: int) -> types_pb.Postings:
+    """Return the postings of a charge that an operator adds to a fare. ``pay``: the courier's part of it."""
+    tax = compute_included_tax(charge, tax_basis_points)
+    legs = [
+        _build_leg(CLIENT, job.client_id, -charge, BASE),
+        _build_leg(COURIER, job.courier_id, pay, BASE, build_reason(types_pb.REASON_CODE_ADJUSTMENT)),
+        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(PLATFORM, "", charge - tax - pay, BASE),
+    ]
+    return _build_postings(job.fare.total.currency_code, legs)
+
+
+def build_reversal_postings(job: job_pb.Job, booked: Sequence[types_pb.Postings]) -> types_pb.Postings:
+    """Return the opposite of a job's postings, line by line.
+
+    Adjustments stay, and so does the pay of a courier who has handed the job over. The platform bears both.
+    """
+    why = build_reason(types_pb.REASON_CODE_CORRECTION)
+    legs = [
+        leg
+        for leg in _negate(leg for postings in booked for leg in postings.legs)
+        if leg.account != PLATFORM
+        and leg.line != ADJUSTMENT
+        and (leg.account != COURIER or leg.holder_id == job.courier_id)
+    ]
+    for leg in legs:
+        set_why(leg, why)
+
+    # Refunds are in no other total of a job, so they balance by themselves.
+    refund = sum(leg.minor_units for leg in legs if leg.line == REFUND)
+    legs.append(_build_leg(PLATFORM, "", -refund, REFUND))
+    legs.append(_build_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
+
+    reversal = _build_postings(job.fare.total.currency_code, legs)
+    reversal.transfers.extend(_negate(transfer for postings in booked for transfer in postings.transfers))
+    return reversal
+
+
+def _negate(postings: Iterable[types_pb.Posting]) -> list[types_pb.Posting]:
+    """Return one posting for each account and kind of line, with the opposite of their sum, unless that is 0."""
+    sums: Counter[tuple[types_pb.Account.ValueType, str, types_pb.PriceLineKind.ValueType, bool]] = Counter()
+    for posting in postings:
+        sums[posting.account, posting.holder_id, posting.line, posting.held] += posting.minor_units
+
+    return [
+        types_pb.Posting(account=account, holder_id=holder_id, line=line, held=held, minor_units=-amount)
+        for (account, holder_id, line, held), amount in sums.items()
+        if amount
+    ]
 
 
 def build_review_pay_postings(reviewer_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
@@ -357,6 +411,13 @@ def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
     for leg in postings.legs[:]:
         if leg.held and leg.account == COURIER:
             totals.held_minor_units = saturate(totals.held_minor_units - leg.minor_units)
+
+
+def record_reversal(totals: job_pb.JobMoney, reversal: types_pb.Postings) -> None:
+    """Take reversed money out of the totals of a job."""
+    add_to_totals(totals, types_pb.Postings(legs=[leg for leg in reversal.legs if leg.line not in (TIP, REFUND)]))
+    totals.tips = totals.tip_minor_units = totals.refunded_minor_units = totals.surge_charged_minor_units = 0
+    totals.held_minor_units = totals.refused_minor_units = 0
 
 
 def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:

@@ -11,15 +11,13 @@ from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import get_why
 from dispatcher.money.accounts import SETTLEMENT, OpenAccounts, compute_balance_changes, get_account_balances, post
-from dispatcher.money.ledger import CANCELLATION, WORKERS, compute_imbalance
+from dispatcher.money.ledger import ADJUSTMENT, CANCELLATION, REFUND, WORKERS, compute_imbalance
 from dispatcher.money.wages import build_paid_shift
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
 CLIENT = types_pb.ACCOUNT_CLIENT
 COURIER = types_pb.ACCOUNT_COURIER
-ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
-REFUND = types_pb.PRICE_LINE_KIND_REFUND
 # Events that settle what a job costs and pays; tips and contests may follow.
 _SETTLING = require_known_keys(
     ("job_completed", "job_cancelled", "job_failed"),

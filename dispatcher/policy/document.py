@@ -40,19 +40,21 @@ class Parameter:
     meaning: str
 
 
-def list_parameters(policy: policy_pb.Policy) -> list[Parameter]:
-    """Return the parameters that are set, in the order of the contract, without name, description and sources."""
+def list_parameters(policy: policy_pb.Policy, *, with_labels: bool = False) -> list[Parameter]:
+    """Return the parameters that are set, in the order of the contract. Labels are name, description and the like."""
     return [
         parameter
         for parameter in _walk_parameters(policy, "", policy)
-        if parameter.path.partition(".")[0].partition("[")[0] not in _LABELS
+        if with_labels or parameter.path.partition(".")[0].partition("[")[0] not in _LABELS
     ]
 
 
-def diff_policies(before: policy_pb.Policy, after: policy_pb.Policy) -> list[tuple[str, str, str, str]]:
+def diff_policies(
+    before: policy_pb.Policy, after: policy_pb.Policy, *, with_labels: bool = False
+) -> list[tuple[str, str, str, str]]:
     """Return the parameters that differ: path, old value, new value, meaning. Values that are not set are empty."""
-    old = {parameter.path: parameter for parameter in list_parameters(before)}
-    new = {parameter.path: parameter for parameter in list_parameters(after)}
+    old = {parameter.path: parameter for parameter in list_parameters(before, with_labels=with_labels)}
+    new = {parameter.path: parameter for parameter in list_parameters(after, with_labels=with_labels)}
 
     rows = []
     for path, parameter in (old | new).items():

@@ -66,6 +66,7 @@ IMPERSONAL_FIELDS = require_exhaustive(
     frozenset(
         {
             "series_id",
+            "file_id",
             "time_zone",
             "month",
             "date",

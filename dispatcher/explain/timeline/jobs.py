@@ -349,6 +349,19 @@ def describe_refund(body: events_pb.JobRefunded, narrator: Narrator) -> str:
     return narrator.gettext("The refunds of the job add up to {amount}.", amount=total)
 
 
+def describe_correction(body: events_pb.JobCorrected, narrator: Narrator) -> str:
+    job = body.job
+    totals = narrator.gettext(
+        "After the correction, the fare is {fare}, the pay is {pay}, and the cash is {cash}.",
+        fare=narrator.format_money(job.money.fare_minor_units),
+        pay=narrator.format_money(job.money.pay_minor_units),
+        cash=narrator.format_money(sum(stop.cash_taken.minor_units for stop in job.stops)),
+    )
+    if not job.HasField("replaced_by"):
+        return totals
+    return join_sentences(totals, narrator.gettext("Job #{number} delivers the goods.", number=job.replaced_by.number))
+
+
 def describe_late_completion(body: events_pb.LostJobCompleted, narrator: Narrator) -> str:
     message = N_("The work that {courier} reported late now counts.")
     sentence = narrator.gettext(message, courier=body.courier_id or body.job.courier_id)

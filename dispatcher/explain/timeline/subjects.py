@@ -59,6 +59,9 @@ _JOB_READERS: dict[str, _IdReader] = require_known_keys(
         "series_created": lambda body: (body.series.series_id,),
         "series_changed": lambda body: (body.series.series_id,),
         "series_ended": lambda body: (body.series.series_id,),
+        # So has a policy file.
+        "policy_set": lambda body: (body.file_id,),
+        "policy_announced": lambda body: (body.file_id,),
         "round_settled": lambda body: body.newly_planned_job_ids,
         "contact_lost": lambda body: body.job_ids,
         "progress_flagged": lambda body: (body.flag.job_id,),

@@ -110,3 +110,8 @@ JOIN event ON event.market_id = $1 AND event.sequence = rewind.last_sequence + 1
 WHERE rewind.last_sequence < $2
 ORDER BY rewind.last_sequence DESC
 LIMIT 10
+
+-- name: policy_of_file
+-- The last event that has published the file $2, or else the second event, which sets the first policy.
+SELECT body FROM event
+WHERE market_id = $1 AND sequence = (SELECT coalesce(max(sequence), 2) FROM job_history WHERE market_id = $1 AND job_id = $2)

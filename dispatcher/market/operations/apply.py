@@ -27,6 +27,10 @@ Event = events_pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
 CORRECTABLE_US = 30 * DAY_US
 _UNASSIGNING_KINDS = (transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, transparency_pb.INTERVENTION_KIND_REASSIGN_JOB)
+_CASH_CORRECTIONS = (
+    transparency_pb.INTERVENTION_KIND_CORRECT_CASH,
+    transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY,
+)
 
 
 # --- Interventions
@@ -45,7 +49,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
             keep_from_courier(state, state.jobs[job_id], courier_id)
 
     is_resolved = kind == transparency_pb.INTERVENTION_KIND_MARK_RESOLVED
-    if is_resolved:
+    if is_resolved or kind in _CASH_CORRECTIONS:
         state.cash_differences = {
             key: difference for key, difference in state.cash_differences.items() if key[0] not in job_ids
         }

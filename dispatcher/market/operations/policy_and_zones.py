@@ -19,6 +19,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.roads import check_roads
 from dispatcher.policy.defaults import fill_in
+from dispatcher.policy.merging import find_undone_changes
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
 from gig.v1 import events_pb2 as events_pb
@@ -43,6 +44,8 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
         _check_caps(state, request.policy, now_us)
         check_policy_zones(request.policy, state.zones)
     check_roads(request.policy, state.roads)
+    if request.HasField("based_on"):
+        _check_nothing_undone(state, request)
 
     # Version 0 means that the market has no policy yet. Its first policy needs no notice.
     is_urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, request.policy)
@@ -63,12 +66,26 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
     if effective_us > now_us:
         context.add(
             policy_announced=events_pb.PolicyAnnounced(
-                policy=request.policy, operator_id=request.operator_id, effective_time=timestamp(effective_us)
+                policy=request.policy,
+                operator_id=request.operator_id,
+                effective_time=timestamp(effective_us),
+                file_id=request.file_id,
             )
         )
     else:
         enforce(state, request.policy, request.operator_id, context)
+        context.events[-1].policy_set.file_id = request.file_id
     return str(state.policy.version + 1)
+
+
+def _check_nothing_undone(state: MarketState, request: SetPolicyRequest) -> None:
+    """Raise WrongState if a policy would undo a change that its author has not seen."""
+    latest = state.policy if state.announced is None else state.announced.policy
+    if rows := find_undone_changes(request.based_on, request.policy, latest):
+        changes = ", ".join(f"{parameter} to {value or 'nothing'}" for parameter, value, _, _ in rows)
+        raise WrongState(
+            "POLICY_CHANGED", f"somebody has changed {changes} meanwhile: load the policy, and edit it again"
+        )
 
 
 def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> None:

@@ -16,7 +16,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import accounts
-from dispatcher.money.ledger import COURIER, PLATFORM, WAGES
+from dispatcher.money.ledger import ADJUSTMENT, COURIER, PLATFORM, WAGES
 from dispatcher.money.months import get_account_sign, resolve_month
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -24,8 +24,6 @@ from gig.v1 import months_pb2 as months_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import SettleAccountRequest
-
-ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
 
 
 def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:

@@ -63,6 +63,8 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
     if review.job_id:
         body.job.CopyFrom(get_job_or_past(state, review.job_id, past))
         body.job.sequence = event.sequence
+    if body.job.HasField("replaced_by"):  # taking back the delivery has reversed the hold too
+        return
 
     if review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED:
         postings = ledger.build_release_postings(

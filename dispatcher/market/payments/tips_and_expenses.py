@@ -30,7 +30,7 @@ def add_tip(state: MarketState, request: AddTipRequest, context: Context) -> str
     job = get_job_or_past(state, request.job_id, context.past)
     if job.client_id != request.client_id:
         raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another client", job_id=job.job_id)
-    if job.state != lifecycle.COMPLETED:
+    if job.state != lifecycle.COMPLETED or job.HasField("replaced_by"):
         raise WrongState("JOB_STATE", "only a completed job can be tipped", job_id=job.job_id)
 
     policy = state.policy.jobs

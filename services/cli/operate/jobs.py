@@ -180,6 +180,8 @@ def _format_state(job: job_pb.Job, time_zone: tzinfo) -> str:
     """Return the state of a job, with the pickup time if it is scheduled."""
     if job.state == job_pb.JOB_STATE_SCHEDULED:
         return f"scheduled for {format_moment(due_pickup_us(job), time_zone)}"
+    if job.HasField("replaced_by"):
+        return f"taken back, see #{job.replaced_by.number}"
     return format_choice(job_pb.JobState, job.state)
 
 
@@ -418,8 +420,7 @@ def complete(
         place=parse_place(place, "--place", label) if place else None,
     )
     if cash is not None:
-        is_zero = not cash.strip("0.")  # parse_amount refuses 0
-        completion.cash_minor_units = 0 if is_zero else batch.parse_amount(cash, "--cash")
+        completion.cash_minor_units = _parse_cash(batch, cash)
     if at is not None:
         with batch.server.client() as caller:
             set_time(completion.occurred_time, finding.to_timestamp_us(at, caller.time_zone()))
@@ -447,6 +448,55 @@ def refund(batch: Batch, amount: Amount = None) -> None:
     """Return money to the clients of ended jobs. The platform bears it, and the couriers keep their pay."""
     minor_units = 0 if amount is None else batch.parse_amount(amount)  # 0 asks for a full refund
     batch.intervene(transparency_pb.INTERVENTION_KIND_REFUND, refund_minor_units=minor_units)
+
+
+@job_app.command()
+@for_jobs
+def correct_cash(
+    batch: Batch,
+    cash: Annotated[str, typer.Option(help="All cash that the courier really took at the stop, such as 12.50.")],
+    stop: Annotated[int, typer.Option(min=0, max=DROPOFF_ID, help="Id of the stop.", show_default="the drop-off")] = 0,
+) -> None:
+    """Correct the cash of ended jobs. The ledger gets the difference."""
+    correction = {"cash_minor_units": _parse_cash(batch, cash), "stop": stop}
+    batch.intervene(transparency_pb.INTERVENTION_KIND_CORRECT_CASH, correction=correction)
+
+
+def _parse_cash(batch: Batch, cash: str) -> int:
+    """Return the option --cash in minor units. Unlike other amounts, it can be 0."""
+    return batch.parse_amount(cash, "--cash") if cash.strip("0.") else 0
+
+
+@job_app.command()
+@for_jobs
+def charge(
+    batch: Batch,
+    amount: Annotated[str, typer.Option(help="What the client pays in addition, with tax, such as 12.50.")],
+    pay: Annotated[str, typer.Option(help="The courier's part of it.", show_default="none")] = "",
+) -> None:
+    """Add a charge to the fare of ended jobs."""
+    correction = {
+        "charge_minor_units": batch.parse_amount(amount),
+        "pay_minor_units": batch.parse_amount(pay, "--pay") if pay else 0,
+    }
+    batch.intervene(transparency_pb.INTERVENTION_KIND_ADD_CHARGE, correction=correction)
+
+
+@job_app.command()
+@for_jobs
+def take_back(
+    batch: Batch,
+    place: Annotated[
+        str, typer.Option(help="Where the goods are: LATITUDE,LONGITUDE, or an address.", show_default="the pickup")
+    ] = "",
+    label: Label = "",
+) -> None:
+    """Take back a wrong "Delivered": reverse the job's money, and place a new job at the same fare."""
+    batch.intervene(
+        transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY,
+        lambda result: f"taken back, and placed again as #{result.job.replaced_by.number}",
+        correction={"goods_place": parse_place(place, "--place", label) if place else None},
+    )
 
 
 @job_app.command()

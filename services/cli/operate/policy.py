@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
+import sys
+from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
+from pathlib import Path
 from typing import Annotated, ClassVar
 
 import typer
@@ -13,15 +17,19 @@ from rich.markdown import Markdown, MarkdownElement, TableElement
 from rich.table import Column, Table
 
 from dispatcher import policy as policies
+from dispatcher.core.errors import PolicyError
 from dispatcher.core.formatting import format_moment
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.explain.guarantees import describe_doubtful_rates
 from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.document import diff_policies, list_parameters
+from dispatcher.policy.merging import find_undone_changes, merge_policies, write_changes
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.oversight_service_pb2 import ComparePolicyRequest, SetPolicyRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
+from services.cli.failures import FAILED, USAGE, fail
 from services.cli.operate.finding import to_dict
 from services.cli.output import print_table
 
@@ -98,6 +106,10 @@ def publish(
     notice: Notice = 0,
     time_zone: TimeZone = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")] = False,
+    update: Annotated[
+        bool, typer.Option("--update", help="First copy the changes made elsewhere into the file.")
+    ] = False,
+    overwrite: Annotated[bool, typer.Option("--overwrite", help="Undo the changes made elsewhere.")] = False,
     as_json: options.Json = False,
 ) -> None:
     """Publish a policy on a running server.
@@ -105,12 +117,29 @@ def publish(
     It takes effect after the notice period of the current policy, or after --notice days if that is longer. Without a
     notice period, it takes effect at once. Emergency caps on surge need no notice period. A policy that
     names no time zone keeps the market's.
+
+    A file is refused if it would undo a change made elsewhere: at the desk, by a call, or with another file.
     """
+    if update and overwrite:
+        fail("set only one of --update and --overwrite", USAGE)
+
     new = policies.load(name)
+    file_id = "" if name in policies.preset_names() else _compute_file_id(Path(name))
     with server.client(changes=True) as client:
-        old = client.policy().policy
-        new.time_zone = time_zone or new.time_zone or old.time_zone
+        published = client.policy()
+        old = published.policy
+        latest = published.announced.policy if published.HasField("announced") else old
+        new.time_zone = time_zone or new.time_zone or latest.time_zone or old.time_zone
         policies.validate_policy(new, name)
+
+        if file_id and not overwrite and new.currency_code == old.currency_code:  # the market refuses another currency
+            base = client.call(ComparePolicyRequest(file_id=file_id)).file_policy
+            if rows := find_undone_changes(base, new, latest):
+                _show_undone_changes(name, rows)
+                if not update:
+                    _confirm_update(name, can_ask=not (dry_run or as_json))
+                new = _update_file(name, new, merge_policies(base, new, latest), dry_run=dry_run)
+
         if dry_run:
             _show_difference(old, new, as_json)
             return
@@ -119,8 +148,9 @@ def publish(
         wait = timedelta(days=notice)
         if wait > old.notice_period.ToTimedelta():  # otherwise, the server computes the time from the notice period
             # Use the market's clock, which may be ahead of this machine's, because it runs faster in demonstrations.
-            effective_time = client.market().time.ToDatetime(UTC) + wait
-        response = client.set_policy(new, effective_time)
+            effective_time = timestamp(timestamp_us(client.market().time) + round(wait.total_seconds() * SECOND))
+        request = SetPolicyRequest(policy=new, effective_time=effective_time, based_on=latest, file_id=file_id)
+        response = client.call(request)
 
     if as_json:
         print(json.dumps({"name": new.name, "effective_time": response.effective_time.ToJsonString()}))
@@ -129,6 +159,42 @@ def publish(
     _show_difference(old, new, as_json=False)
     start = format_moment(timestamp_us(response.effective_time), get_policy_time_zone(old))
     typer.echo(f"Policy {new.name!r} takes effect at {start}.")
+
+
+def _compute_file_id(path: Path) -> str:
+    """Return the id by which the log knows a file. A path can name a person, so the log gets only its digest."""
+    return hashlib.sha256(bytes(path.resolve())).hexdigest()
+
+
+def _show_undone_changes(name: str, rows: list[tuple[str, str, str, str]]) -> None:
+    typer.echo(f"{name} lacks changes that were made elsewhere:", err=True)
+    for path, theirs, ours, _ in rows:
+        typer.echo(f"  {path}: {theirs or 'not set'} in the market, {ours or 'not set'} in the file", err=True)
+
+
+def _confirm_update(name: str, *, can_ask: bool) -> None:
+    """End the command, unless an operator at a terminal agrees to update the file."""
+    question = f"Copy them into {name}, keep your own edits, and publish it?"
+    if not (can_ask and sys.stdin.isatty() and typer.confirm(question)):
+        text = "nothing is published. Add --update to copy these changes into the file, or --overwrite to undo them"
+        fail(text, FAILED)
+
+
+def _update_file(name: str, old: policy_pb.Policy, new: policy_pb.Policy, *, dry_run: bool) -> policy_pb.Policy:
+    """Write the changes from ``old`` to ``new`` into a file, and return ``new``. End the command if that fails."""
+    text = write_changes(Path(name).read_text("utf-8-sig"), old, new)
+    written = policy_pb.Policy()
+    with suppress(PolicyError):
+        written = policies.parse(text, name)
+
+    written.time_zone = new.time_zone
+    if written != new:  # for example, floors can come from a statute instead of the file
+        fail(f"{name} cannot be updated automatically: copy these changes into it, and publish it again", FAILED)
+
+    if not dry_run:
+        Path(name).write_text(text, "utf-8")
+        typer.echo(f"{name} now has them, except for parameters that you have edited yourself.", err=True)
+    return new
 
 
 def _load_policy(name: str | None, server: RunningServer) -> policy_pb.Policy:

@@ -20,7 +20,7 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
-import { dropoffOf, isOpen, missedStops, returnSentence, stopName } from "/assets/shared/stops.js";
+import { dropoffOf, isOpen, missedStops, returnSentence, routeOf, stopName } from "/assets/shared/stops.js";
 
 /** @import { About } from "/assets/desk/actions.js" */
 
@@ -306,6 +306,54 @@ export function returnPlace({ jobs: [job] }) {
     controls: [el("p", {}, returnSentence(job)), where.control],
     values: () => ({ completion: { step: "PROGRESS_STEP_RETURN", place: where.place() } }),
   };
+}
+
+/**
+ * The cash that the courier really took at a stop of an ended job.
+ * @param {About} about
+ * @returns {Fields}
+ */
+export function correctedCash({ jobs: [job] }) {
+  const which = stopChoice(routeOf(job));
+  which.value = String((job.stops.findLast(({ cashTaken }) => cashTaken) ?? dropoffOf(job)).stopId);
+  const cash = el("input", { ...AMOUNT, required: true, autofocus: true });
+  return {
+    controls: [
+      field(gettext("Stop"), which),
+      field(
+        gettext("Cash taken in {currency}", { currency: market.currency.code }),
+        cash,
+        gettext("The whole amount, not the difference."),
+      ),
+    ],
+    values: () => ({ correction: { stop: Number(which.value), cashMinorUnits: minorUnitsOf(cash.value) } }),
+    refusals: { NOTHING_TO_CORRECT: gettext("The books have this amount already.") },
+  };
+}
+
+/**
+ * A further charge to the client, and the part of it for a courier who is paid by the job.
+ * @param {About} about
+ * @returns {Fields}
+ */
+export function charge({ jobs: [job] }) {
+  const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
+  const pay = el("input", AMOUNT);
+  return {
+    controls: [
+      field(amountLabel(), amount, gettext("It includes tax.")),
+      job.assignTime && !job.paidByHour && field(gettext("The courier’s part (optional)"), pay),
+    ],
+    values: () => ({
+      correction: { chargeMinorUnits: minorUnitsOf(amount.value), payMinorUnits: minorUnitsOf(pay.value) },
+    }),
+  };
+}
+
+/** @returns {Fields} */
+export function goodsPlace() {
+  const where = placeField(gettext("Where are the goods? Empty: at the pickup"));
+  return { controls: [where.control], values: () => ({ correction: { goodsPlace: where.place() } }) };
 }
 
 /**

@@ -5,11 +5,14 @@ import {
   adjustment,
   assignment,
   cashHandedIn,
+  charge,
   completion,
   correctedAttempt,
+  correctedCash,
   delay,
   documents,
   fault,
+  goodsPlace,
   handover,
   limits,
   notice,
@@ -213,7 +216,38 @@ const JOB_ACTIONS = {
     fields: refund,
     reasons: [gettext("It came too late"), gettext("The goods were damaged")],
   },
+  CORRECT_CASH: {
+    name: gettext("Correct the cash"),
+    possible: (about) => oneIn(ENDED)(about) && about.jobs[0].assignTime,
+    fields: correctedCash,
+    reasons: [MISTAKE, gettext("The cash was counted again")],
+  },
+  ADD_CHARGE: {
+    name: gettext("Add a charge"),
+    possible: oneIn(ENDED),
+    fields: charge,
+    reasons: [gettext("A long wait"), gettext("Additional work")],
+  },
+  TAKE_BACK_DELIVERY: {
+    name: gettext("Take back “Delivered”"),
+    possible: ({ jobs: [job, other] }) =>
+      !other && job.kind === "JOB_KIND_DELIVERY" && job.outcome === "JOB_OUTCOME_DELIVERED",
+    fields: goodsPlace,
+    reasons: [MISTAKE, gettext("The goods went to the wrong address")],
+  },
 };
+// The panel of a job shows the first two of these that are possible. All other actions are under "More".
+const PROMINENT = [
+  "TRY_AGAIN",
+  "RETURN_GOODS",
+  ...Object.keys(CHOICES_OF_COURIER),
+  "REQUEUE_JOB",
+  "EDIT",
+  "ORDER_AGAIN",
+  "REFUND",
+];
+// The actions that end a job or reverse its money.
+const DESTRUCTIVE = ["END_WITHOUT_RETURN", "CANCEL_JOB", "CANCEL_JOBS", "TAKE_BACK_DELIVERY"];
 /** @type {Record<string, Action>} */
 const SERIES_ACTIONS = {
   PIN_SERIES: { name: gettext("Reserve for a courier"), method: "PinSeries", fields: assignment, reasons: CHOICE },
@@ -354,8 +388,8 @@ function possibleActions(about, only = null) {
   return Object.entries(only ?? actions)
     .filter(([, { possible }]) => !possible || possible(about))
     .map(([kind, action]) => ({
-      kind,
-      ...action,
+      key: kind,
+      name: action.name,
       open: () =>
         action.form
           ? action.form(about.jobs[0])
@@ -370,10 +404,42 @@ function possibleActions(about, only = null) {
  * {account}, {series} or {zone, pause, waiting}.
  * @param {About} about
  */
-export const actionButtons = (about, only = null) =>
-  possibleActions(about, only).map(({ kind, name, open }) =>
-    button(name, open, { class: kind === "CANCEL_JOB" ? "small danger" : "small" }),
+export const actionButtons = (about, only = null) => possibleActions(about, only).map(actionButton);
+
+const actionButton = ({ key, name, open }) =>
+  button(name, open, { class: DESTRUCTIVE.includes(key) ? "small danger" : "small" });
+
+/**
+ * Create the buttons of one or several jobs: those that fit their state, and a menu with ``extras`` and the others.
+ * @param {About} about
+ */
+export function jobActions(about, extras = []) {
+  const actions = possibleActions(about);
+  const prominent = PROMINENT.flatMap((name) => actions.filter(({ key }) => key === name)).slice(0, 2);
+  const destructive = actions.filter(({ key }) => DESTRUCTIVE.includes(key));
+  const others = actions.filter((action) => !prominent.includes(action) && !destructive.includes(action));
+  const groups = [[...extras, ...others.map(actionButton)], destructive.map(actionButton)].filter(
+    ({ length }) => length,
   );
+  // The panel loads again while somebody chooses.
+  const isOpen = Boolean(document.querySelector("#actions details[open]"));
+  return el(
+    "div",
+    { class: "stack", id: "actions" },
+    el(
+      "div",
+      { class: "buttons" },
+      ...prominent.map(({ name, open }, place) => button(name, open, { class: place ? "small" : "small primary" })),
+    ),
+    groups.length > 0 &&
+      el(
+        "details",
+        { class: "more-actions", open: isOpen },
+        el("summary", {}, gettext("More")),
+        ...groups.map((buttons) => el("div", {}, ...buttons)),
+      ),
+  );
+}
 
 /**
  * Return the courier of a series, and the buttons that change them.

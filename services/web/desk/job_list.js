@@ -48,7 +48,7 @@ function timeOf(job) {
  * @param {api.Job} job
  */
 export function jobItem(job, label = null) {
-  const isUnusual = job.endTime && job.state !== "JOB_STATE_COMPLETED";
+  const isUnusual = job.endTime && (job.state !== "JOB_STATE_COMPLETED" || job.outcome === "JOB_OUTCOME_TAKEN_BACK");
   return {
     id: job.jobId,
     number: numberOf(job),

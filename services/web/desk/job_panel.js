@@ -1,6 +1,6 @@
 // The panel about a job: its stops, its courier and why, the best candidates, its money and its history.
 import { openAction } from "/assets/desk/action_dialog.js";
-import { actionButtons, giveJob, hasCandidates, settlingButtons } from "/assets/desk/actions.js";
+import { actionButtons, giveJob, hasCandidates, jobActions, settlingButtons } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
 import { describeNeed, jobsOf } from "/assets/desk/attention.js";
 import { board, clientOf, learnNames, loadNames, nameOf, numberOf, tourWith } from "/assets/desk/board.js";
@@ -31,6 +31,7 @@ import {
   moment,
   number,
   plainName,
+  replacementSentence,
   seconds,
   shortTime,
   span,
@@ -385,13 +386,14 @@ export async function jobPanel(jobId) {
   const title = numberOf(job);
   const buttons = [smallButton(gettext("Tracking link"), () => showTrackingLink(job))];
   if (job.proofs) buttons.push(smallButton(gettext("Proof of delivery"), () => showProofs(job)));
-  buttons.push(...actionButtons({ title, jobs: [job], candidates }));
+  const linked = job.replacedBy ?? job.replaces;
   return {
     title,
     label: jobState(job),
     view: { job, work: holder },
     parts: [
       line("", personLink("client", job.clientId, clientOf(job)), phoneLink(job.clientPhone), job.reference),
+      linked && el("p", { class: "notice warn" }, linkTo("job", linked.jobId, replacementSentence(job))),
       await proposalNotice(jobId),
       needNotice(jobId, { title, jobs: [job], candidates }),
       ...board.needs
@@ -400,7 +402,7 @@ export async function jobPanel(jobId) {
       el("ol", { class: "steps", id: "stops" }, ...job.stops.map((stop) => stopItem(job, stop))),
       factsOf(job),
       (job.courierId || !job.endTime) && courierPart(job, candidates),
-      el("div", { class: "buttons", id: "actions" }, ...buttons),
+      jobActions({ title, jobs: [job], candidates }, buttons),
       past,
     ],
   };
@@ -415,7 +417,7 @@ export async function jobsPanel(ids) {
   const title = ngettext("{count} job", "{count} jobs", jobs.length);
   return {
     title,
-    parts: [el("div", { class: "buttons", id: "actions" }, ...actionButtons({ title, jobs })), jobRows(jobs)],
+    parts: [jobActions({ title, jobs }), jobRows(jobs)],
   };
 }
 

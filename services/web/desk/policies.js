@@ -1,5 +1,5 @@
 // The policy: how a change or an included policy differs from the one in force, and its publication with notice.
-import { openMarketTariff } from "/assets/month/tariff.js";
+import { openMarketTariff, openMarketWage } from "/assets/month/tariff.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { $, attempting, choice, table } from "/assets/shared/elements.js";
 import { seconds, span, when } from "/assets/shared/formats.js";
@@ -7,6 +7,8 @@ import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
 let draftPolicy = null;
+// The last publication when the draft was compared. The server refuses the draft if it would undo a later one.
+let basedOn = null;
 let id = "";
 let notice = 0;
 
@@ -46,11 +48,12 @@ export async function showPolicy() {
 async function compare(event) {
   event.preventDefault();
   try {
+    const { policy: inForce, announced } = await ask("OversightService/GetPolicy");
     const { policy, differences = [] } = await ask("OversightService/ComparePolicy", {
       preset: $("policy-base").value,
       changes: $("policy-changes").value,
     });
-    [draftPolicy, id] = [policy, requestId()];
+    [draftPolicy, basedOn, id] = [policy, announced?.policy ?? inForce, requestId()];
     const rows = differences.map((row) => [
       row.parameter,
       row.before || gettext("not set"),
@@ -81,6 +84,7 @@ async function publish() {
       requestId: id,
       operatorId: viewerId(),
       policy: draftPolicy,
+      basedOn,
     });
     changed();
     say(gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) }));
@@ -107,6 +111,10 @@ export function startPolicies() {
       "click",
       attempting($("policy-error"), () => openMarketTariff(name, published)),
     );
+  $("edit-wage").addEventListener(
+    "click",
+    attempting($("policy-error"), () => openMarketWage(published)),
+  );
   $("policy-changes").placeholder = '[offers]\ntime_to_answer = "45s"';
   $("policy-form").addEventListener("submit", compare);
   $("policy-form").addEventListener("input", changed);

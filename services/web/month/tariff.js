@@ -1,10 +1,11 @@
-// Dialogs in which an operator edits the tariffs of the market, or gives a client their own.
+// Dialogs in which an operator edits the tariffs and the wage of the market, or gives a client their own.
+import { typedAmount } from "/assets/month/amounts.js";
 import { tariffEditor } from "/assets/month/tariff_editor.js";
 import { ask, loadMarket, loadZones, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { epoch, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { market } from "/assets/shared/money.js";
+import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 
 const KINDS = { JOB_KIND_RIDE: gettext("Rides"), JOB_KIND_DELIVERY: gettext("Deliveries") };
@@ -48,7 +49,7 @@ function openForm(title, hint, content, version, save) {
     error,
     buttons,
   );
-  const dialog = openDialog(title, form, "wide");
+  const dialog = openDialog(title, form, form.querySelector(".tariff-editor") ? "wide" : "narrow");
 }
 
 /** Open the tariff of a client. Throws if it cannot be read. */
@@ -104,27 +105,52 @@ async function latestPolicy() {
   return { policy: announced?.policy ?? policy, notice, effectiveTime: isLater ? announced.effectiveTime : undefined };
 }
 
-/** Open the market's tariffs. ``name``: fares or pays. Throws if they cannot be read. */
-export async function openMarketTariff(name, onPublished) {
-  const [{ policy, notice, effectiveTime }, zones] = await Promise.all([latestPolicy(), zoneNames()]);
-  const editors = policy[name].map((tariff) => tariffEditor(titleOf(KINDS[tariff.kind], tariff), tariff, zones));
-  const content = editors.flatMap(({ element }) => [el("h3", {}, element.ariaLabel), element]);
-  const wait = effectiveTime ? epoch(effectiveTime) - market.time : notice;
-  const hint = [
-    gettext("Amounts are in {currency}, and apply to new jobs.", { currency: market.currency.code }),
-    wait
-      ? gettext("Changes take effect {duration} after their publication.", { duration: span(wait) })
-      : gettext("Changes take effect at once."),
-  ].join(" ");
-  openForm(name === "fares" ? gettext("Edit fares") : gettext("Edit pay"), hint, content, null, async () => {
-    const latest = await latestPolicy();
+/** Open a form that publishes ``read()`` as the part ``name`` of the policy. ``edited``: from latestPolicy. */
+function openPolicyForm({ title, hint, content, name, read }, edited, onPublished) {
+  const wait = edited.effectiveTime ? epoch(edited.effectiveTime) - market.time : edited.notice;
+  const start = wait
+    ? gettext("Changes take effect {duration} after their publication.", { duration: span(wait) })
+    : gettext("Changes take effect at once.");
+  openForm(title, `${hint} ${start}`, content, null, async () => {
+    const { policy, effectiveTime } = await latestPolicy();
     const response = await ask("OversightService/SetPolicy", {
       requestId: requestId(),
       operatorId: viewerId(),
-      policy: { ...latest.policy, [name]: editors.map(({ read }) => read()) },
-      effectiveTime: latest.effectiveTime,
+      policy: { ...policy, [name]: read() },
+      basedOn: { ...policy, [name]: edited.policy[name] },
+      effectiveTime,
     });
     onPublished();
     return gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) });
   });
+}
+
+/** Open the market's tariffs. ``name``: fares or pays. Throws if they cannot be read. */
+export async function openMarketTariff(name, onPublished) {
+  const [edited, zones] = await Promise.all([latestPolicy(), zoneNames()]);
+  const editors = edited.policy[name].map((tariff) => tariffEditor(titleOf(KINDS[tariff.kind], tariff), tariff, zones));
+  const form = {
+    title: name === "fares" ? gettext("Edit fares") : gettext("Edit pay"),
+    hint: gettext("Amounts are in {currency}, and apply to new jobs.", { currency: market.currency.code }),
+    content: editors.flatMap(({ element }) => [el("h3", {}, element.ariaLabel), element]),
+    name,
+    read: () => editors.map(({ read }) => read()),
+  };
+  openPolicyForm(form, edited, onPublished);
+}
+
+/** Open the market's hourly wage. Throws if it cannot be read. */
+export async function openMarketWage(onPublished) {
+  const edited = await latestPolicy();
+  const { employment } = edited.policy;
+  const wage = el("input", { ...AMOUNT, required: true, autofocus: true, value: typedAmount(employment?.hourlyWage) });
+  const label = gettext("Gross wage for an hour, in {currency}", { currency: market.currency.code });
+  const form = {
+    title: gettext("Edit wage"),
+    hint: gettext("It applies to new shifts of couriers who have no wage of their own."),
+    content: [field(label, wage, gettext("0 means that couriers are paid by the job."))],
+    name: "employment",
+    read: () => ({ ...employment, hourlyWage: minorUnitsOf(wage.value) }),
+  };
+  openPolicyForm(form, edited, onPublished);
 }

@@ -23,7 +23,7 @@ import {
   showItems,
   toast,
 } from "/assets/shared/elements.js";
-import { epoch, jobState, shortTime } from "/assets/shared/formats.js";
+import { epoch, jobState, replacementSentence, shortTime } from "/assets/shared/formats.js";
 import { startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
@@ -263,6 +263,7 @@ function details(job) {
     "div",
     { class: "stack" },
     el("p", { class: "buttons" }, badge(...jobState(job)), timeOf(job)),
+    replacementSentence(job) && el("p", { class: "notice warn" }, replacementSentence(job)),
     changeSentence(job) && el("p", { class: "notice warn" }, changeSentence(job)),
     el("ol", { class: "steps" }, ...routeOf(job).map(stopItem)),
     factsOf(job),

@@ -181,16 +181,26 @@ const JOB_STATES = {
   FAILED: [gettext("failed"), "bad"],
   QUOTED: [gettext("quoted"), ""],
 };
+const OUTCOMES = {
+  JOB_OUTCOME_RETURNED: [gettext("goods returned"), "warn"],
+  JOB_OUTCOME_TAKEN_BACK: [gettext("delivery taken back"), "warn"],
+};
 
 /**
  * Return [text, tone] of a job's state or outcome, as `badge` takes them.
  * @param {api.Job} job
  * @returns {[text: string, tone: string]}
  */
-export const jobState = ({ state, outcome }) =>
-  outcome === "JOB_OUTCOME_RETURNED"
-    ? [gettext("goods returned"), "warn"]
-    : JOB_STATES[state.replace("JOB_STATE_", "")];
+export const jobState = ({ state, outcome }) => OUTCOMES[outcome] ?? JOB_STATES[state.replace("JOB_STATE_", "")];
+
+/**
+ * Say what links a delivery that was taken back and its new job. Other jobs have no such sentence.
+ * @param {api.Job} job
+ */
+export function replacementSentence({ replacedBy, replaces }) {
+  if (replacedBy) return gettext("This job was marked as delivered by mistake. Job #{number} replaces it.", replacedBy);
+  return replaces && gettext("This job replaces job #{number}, which was marked as delivered by mistake.", replaces);
+}
 
 const VEHICLES = {
   FOOT: gettext("on foot"),

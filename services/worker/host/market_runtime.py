@@ -29,6 +29,7 @@ from dispatcher.core.errors import (
 from dispatcher.core.messages import copy_message
 from dispatcher.log import lookups
 from dispatcher.log.sql import query
+from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from dispatcher.market.jobs.proofs import WRONG_CODE
 from dispatcher.measures import Measures
@@ -208,9 +209,20 @@ class MarketRuntime:
             return await act(command)
         except NotInMemory as missing:
             job_id = missing.job_id
+            fetch = self._fetch_job_with_events if missing.needs_events else self.fetch_past_job
 
         async with self._past_job_lock:
-            return await act(replace(command, past=await self.fetch_past_job(job_id)))
+            return await act(replace(command, past=await fetch(job_id)))
+
+    async def _fetch_job_with_events(self, job_id: str) -> PastJob | None:
+        """Return a job with its events from the projections, also if it is in memory; None if it does not exist."""
+        pool = await self.current_tables()
+        job = await lookups.get_job(pool, self.market_id, job_id)
+        if job is None:
+            return None
+
+        events = await lookups.fetch_history(pool, self.market_id, job_id, FROM_THE_END, None, of_job=True)
+        return PastJob(job=job, events=tuple(events))
 
     async def fetch_past_job(self, job_id: str) -> PastJob | None:
         """Return a job with its ratings from the projections; None if it is still in memory, or does not exist."""

@@ -97,7 +97,13 @@ class OversightService:
             rows = _list_differences(current, after)
             return oversight_pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.operator_presets())
 
-        return await asyncio.to_thread(compare)
+        response = await asyncio.to_thread(compare)
+        if request.file_id:
+            pool = await self._runtime.current_tables()
+            response.file_policy.CopyFrom(
+                await lookups.fetch_file_policy(pool, self._runtime.market_id, request.file_id)
+            )
+        return response
 
     async def set_policy(self, call: Call[oversight_pb.SetPolicyRequest]) -> oversight_pb.SetPolicyResponse:
         request = call.request

@@ -68,8 +68,14 @@ class Tracker:
         if not hmac.compare_digest(request.secret.encode(), secret.encode()):
             raise _not_found_error()
 
-        past = await runtime.fetch_past_job(job_id)
-        job = queries.jobs(runtime.market).get(job_id) if past is None else past.job
+        # The link of a delivery that was taken back shows its new job.
+        while True:
+            past = await runtime.fetch_past_job(job_id)
+            job = queries.jobs(runtime.market).get(job_id) if past is None else past.job
+            if job is None or not job.HasField("replaced_by"):
+                break
+            job_id = job.replaced_by.job_id
+
         if job is None or not _is_trackable(job, runtime.clock.now()):
             raise _not_found_error()
 

@@ -67,8 +67,9 @@ class Purses:
 
         now = timestamp(self.coop.market.clock.now())
         report = courier_pb.Progress(job_id=job_id, step="PROGRESS_STEP_COMPLETED", occurred_time=now)
-        if taken != due:
-            report.cash_minor_units = taken
+        typed = taken + {"typed too much": 700, "typed too little": -min(taken, 120)}.get(end, 0)
+        if typed != due:
+            report.cash_minor_units = typed
             report.cash_reason = "no change"
 
         self.phones[courier] = report, end == "cancelled while offline"
@@ -83,6 +84,12 @@ class Purses:
         elif end == "refund":
             await self._intervene("REFUND", job_id, refund_minor_units=150)
             self.entitled[client] += 150
+        elif end == "charge":
+            await self._intervene("ADD_CHARGE", job_id, correction={"charge_minor_units": 800, "pay_minor_units": 500})
+            self.entitled.update({courier: 500, client: -800})
+        elif typed != taken:
+            await self._intervene("CORRECT_CASH", job_id, correction={"cash_minor_units": taken + 40})
+            await self._intervene("CORRECT_CASH", job_id, correction={"cash_minor_units": taken})
 
     async def _pick_up(self, courier: str, client: str, **terms: Any) -> tuple[str, int, int]:
         """Take a new job to its drop-off. Return its id, its quoted fare and its offered pay."""
@@ -180,7 +187,7 @@ def step(action: Any, *choices: tuple[Any, ...]) -> st.SearchStrategy[tuple[Any,
 
 EITHER = (False, True)
 PEOPLE = COURIERS + CLIENTS
-ENDS = "online", "tip", "refund", "offline", "cancelled while offline"
+ENDS = "online", "tip", "refund", "charge", "typed too much", "typed too little", "offline", "cancelled while offline"
 JOBS = step(Purses.job, COURIERS, CLIENTS, EITHER, (3500, 200, 0), (0, -150, 90, -9000), ENDS)
 AT_DESK = st.one_of(
     step(Purses.empty_pouch, COURIERS, (100_000, 100), EITHER),

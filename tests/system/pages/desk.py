@@ -134,9 +134,18 @@ async def running_desk(*flags: str, policy: str = POLICY) -> AsyncIterator[Desk]
         shutil.rmtree(folder)
 
 
+async def find_action(page: Page, action: str) -> Locator:
+    """Return the button of an action in the panel. Open the menu "More" if the button is in it."""
+    button = page.locator("#actions").get_by_role("button", name=action, exact=True, include_hidden=True)
+    await expect(button).to_be_attached()
+    if not await button.is_visible():
+        await page.locator("#actions summary").click()
+    return button
+
+
 async def act(page: Page, action: str, **fields: str) -> Locator:
     """Open the form of an action in the panel, and fill it in. ``fields``: texts by the labels of their inputs."""
-    await page.locator("#actions").get_by_role("button", name=action, exact=True).click()
+    await (await find_action(page, action)).click()
     form = page.get_by_role("form", name=action)
     for label, text in fields.items():
         await form.get_by_label(label).fill(text)

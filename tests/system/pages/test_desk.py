@@ -20,7 +20,7 @@ from tests.support.browser import check_accessible
 from tests.support.kit import spec
 from tests.support.stream import CourierClient
 from tests.support.translations import ENGLISH_WORDS
-from tests.system.pages.desk import Desk, act, job_row, running_desk
+from tests.system.pages.desk import Desk, act, find_action, job_row, running_desk
 from tests.system.pages.maps import shown
 
 HERE = (42.5, 1.5)
@@ -232,7 +232,7 @@ async def test_the_focus_returns_to_a_panel_that_was_drawn_again_behind_a_dialog
     dialog = screen.get_by_role("dialog")
     await desk.open(screen, f"?job={job.job_id}")
     candidate = screen.locator("#candidates").get_by_role("button", name=far_courier.courier_id)
-    for opener in (candidate, screen.get_by_role("button", name="Tracking link")):
+    for opener in (candidate, await find_action(screen, "Tracking link")):
         await opener.press("Enter")
         await expect(dialog).to_be_visible()
         old = await screen.locator("#stops").element_handle()
@@ -265,7 +265,7 @@ async def test_one_click_says_why_a_courier_has_a_job_and_why_nobody_has_another
     await expect(dialog.get_by_role("table", name="Couriers who could not take the job")).to_be_visible()
     await check_accessible(screen, "dialog")
     await screen.keyboard.press("Escape")
-    await screen.get_by_role("button", name="Tracking link").click()
+    await act(screen, "Tracking link")
     await expect(dialog.get_by_role("textbox", name="Link")).to_have_value(re.compile("/track"))
     await check_accessible(screen, "dialog")
 
@@ -305,7 +305,7 @@ async def test_the_desk_speaks_the_language_of_the_browser(desk, browser: Browse
         token = desk.process.wallet.token("operator", "ann")
         await page.goto(f"{desk.url}/?job={jobs['en_route'].job_id}#token={token}")
         await expect(job_row(page, jobs["attention"], "attention")).to_be_visible()
-        await page.locator("#actions").get_by_role("button", name="Annuler la course").click()
+        await act(page, "Annuler la course")
         await expect(page.get_by_role("dialog").locator(".effects")).to_contain_text("annulée")
         lines = (await page.locator("body").inner_text()).splitlines()
         assert [line for line in lines if ENGLISH_WORDS.search(line)] == []

@@ -119,6 +119,32 @@ async def test_a_job_is_handed_over_and_completed_for_its_courier(desk, screen, 
     cy.cut()
 
 
+async def test_an_ended_job_is_corrected_and_its_tracking_link_follows_the_new_job(desk, screen, name, here) -> None:
+    bo = await desk.courier(name, here)
+    job = await desk.job(f"{name}-zoe", here, kind="JOB_KIND_DELIVERY", collect_minor_units=3500)
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job.job_id, "PICKED_UP")
+    await bo.report(job.job_id, "COMPLETED")
+    await desk.open(screen, f"?job={job.job_id}")
+    await expect(screen.locator("#actions").get_by_role("button")).to_have_text(["Order again", "Refund the client"])
+
+    await confirm(await act(screen, "Correct the cash", **{"Cash taken": "30"}))
+    await expect(screen.locator("#stops")).to_contain_text("took $30.00 instead of $35.00")
+    form = await act(screen, "Add a charge", Amount="8")
+    await expect(form.locator(".effects")).to_contain_text("pays $8.00")
+    await confirm(form)
+    await confirm(await act(screen, "Take back “Delivered”"))
+    await bo.until(lambda message: "was not delivered" in message.notice.text)
+    bo.cut()
+
+    await expect(screen.locator("#subject-head")).to_contain_text("delivery taken back")
+    await screen.get_by_role("link", name="marked as delivered by mistake").click()
+    await expect(screen.locator("#subject")).to_contain_text(f"replaces job #{job.number}")
+    await confirm(await act(screen, "Cancel the job"))
+    await screen.goto(await desk.olu.tracking_link(job))
+    await expect(screen.locator("#headline")).to_have_text("This order was cancelled")
+
+
 async def test_a_courier_sees_each_change_of_an_accepted_job(desk, screen, name, here) -> None:
     bo = await desk.courier(name, here)
     panel = screen.locator("#subject")

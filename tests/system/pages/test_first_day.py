@@ -97,7 +97,7 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             await phone.all_sent()
         accepted = desk.locator("[data-group=en_route] [data-job]", has_text="Bakery").filter(has_text="First courier")
         await accepted.first.click()
-        await press(desk, "Complete for the courier")
+        await act(desk, "Complete for the courier")
         await press(desk, "The courier’s phone is dead")
         await expect(desk.locator("#subject-head")).to_contain_text("completed")
         await expect(desk.locator("[data-group=done] [data-job]")).to_have_count(1)
@@ -107,7 +107,7 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             # The offer moves the rows of the list, so it must come before the drag.
             await expect(desk.locator("[data-group=offered]")).to_contain_text("Second courier")
             await accepted.first.click()
-            await press(desk, "Tracking link")
+            await act(desk, "Tracking link")
             recipient = await home.new_page()
             await recipient.goto(await copied_link(desk))
             await expect(recipient.locator("#facts")).to_contain_text("First courier")

@@ -77,6 +77,27 @@ async def test_the_desk_edits_fares_with_examples_and_offers_no_surge(window: Pa
     assert (lines["from anywhere to hills"], lines["trip of 1.5 km or more"]) == (300, 200)
 
 
+async def test_the_desk_edits_the_wage_and_does_not_undo_another_desk(window: Page, calm: ServerProcess) -> None:
+    await sign_in(window, calm, "operator", "dora")
+    await window.get_by_role("link", name="Policy").click()
+    await press(window, "Edit wage")
+    await window.get_by_label("Gross wage for an hour").fill("16,50")
+    async with AsyncOperatorClient(calm.target, "olu", calm.wallet.token("operator", "olu")) as operator:
+        policy = (await operator.policy()).policy
+        policy.employment.hourly_wage = 1500
+        await operator.set_policy(policy)
+        await press(window, "Save")
+        await expect(window.get_by_role("dialog")).to_contain_text("employment.hourly_wage to $15.00")
+
+        await press(window, "Cancel")
+        await press(window, "Edit wage")
+        await expect(window.get_by_label("Gross wage for an hour")).to_have_value("15.00")
+        await window.get_by_label("Gross wage for an hour").fill("0")
+        await press(window, "Save")
+        await expect(window.locator("#toast")).to_contain_text("Published")
+        assert (await operator.policy()).policy.employment.hourly_wage == 0
+
+
 async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_prices(
     window: Page, calm: ServerProcess
 ) -> None:

@@ -122,6 +122,22 @@ async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, 
     await jobs.PlaceJob(second)
 
 
+async def test_an_ended_job_is_corrected_by_commands(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    job = (await jobs.PlaceJob(place_request(name, island, kind="JOB_KIND_DELIVERY", collect_minor_units=3500))).job
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job.job_id, "PICKED_UP")
+    await bo.report(job.job_id, "COMPLETED")
+
+    cash = await run(server, "job", "correct-cash", job.job_id, "--cash", "0", "--preview")
+    assert "the cash is $0.00" in cash.stdout, cash.stderr
+    charge = await run(server, "job", "charge", job.job_id, "--amount", "8", "--pay", "5", "--preview")
+    assert all(part in charge.stdout for part in ("pays $8.00", "gets $5.00")), charge.stderr
+    taken_back = await run(server, "job", "take-back", job.job_id, "--place", f"{island[0]},{island[1]}")
+    assert "taken back, and placed again as #" in taken_back.stdout, taken_back.stderr
+
+
 async def test_money_and_admissions_have_commands(server, jobs, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)

@@ -140,3 +140,36 @@ async def test_a_command_that_fails_prints_one_line(server, tmp_path) -> None:
     refused = await run("publish", str(other), "--operator", "olu", *at(server))
     assert refused.exit_code == 2
     assert "must stay the same" in refused.stderr
+
+
+async def test_a_file_undoes_changes_made_elsewhere_only_on_purpose(postgres, tmp_path) -> None:
+    ours = tmp_path / "policy.toml"
+    theirs = tmp_path / "other.toml"
+    ours.write_text('extends = "plain"\n[employment]\nhourly_wage = 1500  # gross\n', "utf-8")
+    theirs.write_text('extends = "plain"\ntax_basis_points = 810\nemployment.hourly_wage = 1500\n', "utf-8")
+
+    async with serving(postgres) as server:
+
+        async def publish(file, *options: str) -> Result:
+            return await run("publish", str(file), "--operator", "olu", *at(server), *options)
+
+        async def get_values() -> tuple[int, int]:
+            shown = json.loads((await run("show", *at(server), "--json")).stdout)
+            return shown.get("tax_basis_points", 0), int(shown["employment"]["hourly_wage"])
+
+        await publish(ours, "--overwrite")
+        await publish(theirs, "--overwrite")
+        ours.write_text(ours.read_text("utf-8").replace("1500", "1600"), "utf-8")
+        refused = await publish(ours)
+        assert (refused.exit_code, await get_values()) == (1, (810, 1500))
+        assert "tax_basis_points: 8.1 % in the market" in refused.stderr
+        assert "--update" in refused.stderr
+
+        await publish(ours, "--update")
+        assert await get_values() == (810, 1600)
+        assert "hourly_wage = 1600  # gross" in ours.read_text("utf-8")
+
+        # A file can undo its own changes.
+        ours.write_text(ours.read_text("utf-8").replace("1600", "1500"), "utf-8")
+        await publish(ours)
+        assert await get_values() == (810, 1500)
