@@ -234,7 +234,7 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
         # The device keeps no receipt of these periods yet, and the server's new ones agree with its statements.
         moving = "UPDATE pay_line SET time = time {} interval '1 year' WHERE worker_id = 'di'"
         await run_sql(platform.databases.primary, moving.format("-"))
-        await page.get_by_label("Period", exact=True).select_option(label="a month")
+        await page.locator("#period").select_option(label="a month")
         await expect(warnings).to_contain_text(MISMATCH)
         assert "the table pay_line has changed rows of 'di'" in (await platform.check()).stderr
         await run_sql(platform.databases.primary, moving.format("+"))
