@@ -458,7 +458,9 @@ class OrderForm {
       this.pickup.set(profile?.place ?? null);
       this.#pickupIsUsual = true;
     }
-    if (profile)
+    // The profile can arrive while the viewer already fills in another field.
+    const focused = document.activeElement;
+    if (profile && (focused === this.client.input || !focused.matches("input, select, textarea")))
       [this.client.phone, ...this.#stops.map(({ input }) => input)]
         .find((input) => !input.value && input.checkVisibility())
         ?.focus();

@@ -268,6 +268,26 @@ async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_addre
         await expect(visit.page.get_by_label(label, exact=True)).to_have_value("")
 
 
+async def test_a_profile_that_arrives_late_leaves_the_focus_where_the_shop_types(visit: Visit) -> None:
+    page = visit.page
+    await visit.sign_in("client", "florist")
+    await expect(page.locator("#no-orders")).to_be_visible()
+    may_respond = asyncio.Event()
+
+    async def respond_late(route: Route) -> None:
+        await may_respond.wait()
+        await route.continue_()
+
+    await page.route("**/GetProfile", respond_late)
+    await visit.press("New order")
+    start = page.get_by_role("combobox", name="Pickup")
+    await start.fill("Carrer")
+    may_respond.set()
+
+    await expect(page.get_by_role("combobox", name="Client", include_hidden=True)).to_have_value("florist")
+    await expect(start).to_be_focused()
+
+
 async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: Visit) -> None:
     page = visit.page
     await page.route("**/maplibre-gl.js", lambda route: route.abort())  # the form works without its map

@@ -17,7 +17,6 @@ from playwright.async_api import Browser, Locator, Page, expect
 
 from dispatcher.core.times import SECOND
 from services.runtime.clock import SharedClock
-from tests.sizes import Size
 from tests.support.market_folder import MarketFolder, new_market
 from tests.support.street_maps import ADDRESSES
 from tests.system.pages.office import cents, choose, exported, invite, ledger_of, press
@@ -289,11 +288,8 @@ async def settle_month(desk: Page, folder: MarketFolder, rides: list[tuple[tuple
 
 
 @pytest.fixture
-async def folder(size: Size) -> AsyncIterator[MarketFolder]:
+async def folder() -> AsyncIterator[MarketFolder]:
     """Return a running market with a tariff for the night, and a clock that stands at START."""
-    if not size.is_slow:
-        pytest.skip("the evening hangs in about one run of four, for an unknown reason: run it with --slow")
-
     async with new_market(*OPTIONS) as folder:
         clock = folder.path / "clock"
         clock.write_bytes(struct.pack("q", int(START.timestamp()) * SECOND))
