@@ -189,8 +189,16 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
         ),
         "courier_closing": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
         "courier_offline": EventKind(
-            _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.STREAM, about_person=True
+            _PERSON,
+            "courier_id",
+            "courier_id",
+            Use.MEASURES | Use.DECISIONS | Use.ACTIVITY | Use.STREAM,
+            about_person=True,
         ),
+        "shift_revised": EventKind(
+            _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.DECISIONS, about_person=True
+        ),
+        "goods_kept": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id", about_person=True),
         "courier_break_set": EventKind(
             _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY, about_person=True
         ),
@@ -346,6 +354,8 @@ def get_event_shift(event: events_pb.Event) -> Shift:
     """Return the shift that an event adds to a timesheet or corrects. Without one, the result has no id."""
     if event.HasField("courier_offline"):
         return event.courier_offline.shift
+    if event.HasField("shift_revised"):
+        return event.shift_revised.shift
     return event.operator_acted.intervention.shift
 
 

@@ -140,6 +140,13 @@ def occurred_us(body: Any, event_us: int) -> int:
     return event_us
 
 
+def tap_us(occurred: events_pb.Occurred, report_us: int) -> int:
+    """Return the device's time of a step by the market's clock, in Unix microseconds. Never later than its report."""
+    if not occurred.HasField("reported_time"):
+        return report_us
+    return min(timestamp_us(occurred.reported_time) + duration_us(occurred.clock_offset), report_us)
+
+
 def event_occurred_us(event: events_pb.Event, kind: str) -> int:
     """Return when any event happened, in Unix microseconds. ``kind``: the name of its body."""
     at_us = timestamp_us(event.time)

@@ -38,6 +38,7 @@ CONTESTABLE = require_exhaustive(
             transparency_pb.DECISION_KIND_FLAG,
             transparency_pb.DECISION_KIND_INTERVENTION,
             transparency_pb.DECISION_KIND_CHANGE,
+            transparency_pb.DECISION_KIND_SHIFT,
         }
     ),
     get_enum_numbers(transparency_pb.DecisionKind),
@@ -386,6 +387,18 @@ def _explain_flag(
     decision.sentence = f"{describe_flag(flag, language)} {describe_consequence(flag, language)}"
 
 
+def _explain_shift(
+    decision: transparency_pb.Decision,
+    key: DecisionKey,
+    body: events_pb.CourierOffline | events_pb.ShiftRevised,
+    language: Language,
+) -> None:
+    decision.rule = "timesheet"
+    _add_input(decision, "time_spent", body.shift.worked.seconds, "s")
+    _add_net_amount(decision, key.person_id, body.postings)
+    decision.sentence = sentences.explain_shift(body.shift, body.postings.currency_code, language)
+
+
 def _explain_intervention(
     decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.OperatorActed, language: Language
 ) -> None:
@@ -476,6 +489,8 @@ _EXPLAINERS: dict[str, Callable[[transparency_pb.Decision, DecisionKey, Any, Lan
         "job_cancelled": _explain_cancellation,
         "job_failed": _explain_failure,
         "expense_added": _explain_expense,
+        "courier_offline": _explain_shift,
+        "shift_revised": _explain_shift,
         "job_rated": _explain_rating,
         "rating_revised": _explain_revised_rating,
         "standing_changed": _explain_standing,

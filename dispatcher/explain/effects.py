@@ -9,7 +9,12 @@ from dispatcher.core.events import BODIES
 from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.explain.narrator import Describe, Narrator, capitalise, describe_as
 from dispatcher.explain.sentences import name_stop
-from dispatcher.explain.timeline.jobs import describe_cash_taken, describe_correction, describe_late_completion
+from dispatcher.explain.timeline.jobs import (
+    describe_cash_taken,
+    describe_correction,
+    describe_keeping,
+    describe_late_completion,
+)
 from dispatcher.languages import N_
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -134,6 +139,7 @@ _EFFECTS: Mapping[str, Describe] = require_known_keys(
         "matching_retried": describe_as(N_("The next round considers all couriers for job {job}.")),
         "stop_changed": _describe_stop_change,
         "courier_online": describe_as(N_("{courier} gets the job back, and the step is recorded.")),
+        "goods_kept": describe_keeping,
         "courier_closing": describe_as(N_("The shift of {courier} ends after the last drop-off.")),
         "courier_offline": describe_as(N_("The shift of {courier} ends.")),
     },

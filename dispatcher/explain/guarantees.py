@@ -118,7 +118,7 @@ def describe_wage_rules(language: Language) -> list[str]:
     """Return the terms that all couriers with an hourly wage share."""
     messages = (
         N_("Jobs pay nothing more, except tips and expenses. Missing positions never hold your wages."),
-        N_("The system ends a shift after {hours} hours. You can contest each correction of your timesheet."),
+        N_("The system ends a shift after {hours} hours. You can contest each row of your timesheet."),
     )
     return [language.gettext(message, hours=LONG_SHIFT_US // HOUR_US) for message in messages]
 

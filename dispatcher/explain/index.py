@@ -25,6 +25,7 @@ CONTEST = transparency_pb.DECISION_KIND_CONTEST
 FLAG = transparency_pb.DECISION_KIND_FLAG
 INTERVENTION = transparency_pb.DECISION_KIND_INTERVENTION
 CHANGE = transparency_pb.DECISION_KIND_CHANGE
+SHIFT = transparency_pb.DECISION_KIND_SHIFT
 
 
 class DecisionKey(NamedTuple):
@@ -114,6 +115,11 @@ def _find_in_expense(body: events_pb.ExpenseAdded) -> Iterator[DecisionKey]:
             yield DecisionKey(leg.holder_id, body.decision_id, PRICE, body.job_id)
 
 
+def _find_in_shift(body: events_pb.CourierOffline | events_pb.ShiftRevised) -> Iterator[DecisionKey]:
+    if body.decision_id:
+        yield DecisionKey(body.courier_id, body.decision_id, SHIFT)
+
+
 def _find_in_rating(body: events_pb.JobRated | events_pb.RatingRevised) -> Iterator[DecisionKey]:
     rating: rating_pb.Rating = body.rating
     kind = SCORE if rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
@@ -166,6 +172,8 @@ _FINDERS: dict[str, Callable[..., Iterator[DecisionKey]]] = require_exhaustive(
         "job_released": _find_in_cancellation,
         "job_failed": _find_in_failure,
         "expense_added": _find_in_expense,
+        "courier_offline": _find_in_shift,
+        "shift_revised": _find_in_shift,
         "job_rated": _find_in_rating,
         "rating_revised": _find_in_rating,
         "standing_changed": _find_in_standing_change,

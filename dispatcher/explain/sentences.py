@@ -17,6 +17,7 @@ from dispatcher.languages.quantities import format_amount, format_market_time, g
 from dispatcher.languages.reasons import format_reason, format_record_reason
 from dispatcher.market.reviews.standing import describe_standing_rule
 from dispatcher.market.state.couriers import format_document_kind
+from dispatcher.money.wages import compute_worked_s
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -25,6 +26,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.months_pb2 import Shift
 
 # The consequences of a change of standing that a rule has made.
 _CONSEQUENCES = {
@@ -427,17 +429,33 @@ def _describe_shift_correction(body: events_pb.OperatorActed, language: Language
         (intervention.shift, N_("Now: {start} to {end}, {breaks} of breaks, {amount} gross.")),
     )
 
-    return [
-        language.gettext(
-            message,
-            start=format_market_time(timestamp_us(shift.start_time), language),
-            end=format_market_time(timestamp_us(shift.end_time), language),
-            breaks=language.duration(shift.breaks.seconds),
-            amount=format_amount(shift.gross_minor_units, body.postings.currency_code, language),
-        )
-        for shift, message in versions
-        if shift.shift_id
-    ]
+    currency = body.postings.currency_code
+    return [_describe_shift(message, shift, currency, language) for shift, message in versions if shift.shift_id]
+
+
+def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> str:
+    """Return a shift that has ended, with its wages and why an operator must check it, for its courier."""
+    message = N_("Your shift: {start} to {end}, {breaks} of breaks, {amount} gross.")
+    texts = [_describe_shift(message, shift, currency, language)]
+    if shift.HasField("quiet_since"):
+        time = format_market_time(timestamp_us(shift.quiet_since), language)
+        texts.append(language.gettext("It has no sign of work for a long time after {time}.", time=time))
+    if shift.HasField("claim"):
+        time = language.duration(compute_worked_s(shift.claim) - shift.worked.seconds)
+        texts.append(language.gettext("By your phone's late reports, you worked {time} more.", time=time))
+    if shift.needs_check:
+        texts.append(language.gettext("An operator will check it."))
+    return join_sentences(*texts)
+
+
+def _describe_shift(message: str, shift: Shift, currency: str, language: Language) -> str:
+    return language.gettext(
+        message,
+        start=format_market_time(timestamp_us(shift.start_time), language),
+        end=format_market_time(timestamp_us(shift.end_time), language),
+        breaks=language.duration(shift.breaks.seconds),
+        amount=format_amount(shift.gross_minor_units, currency, language),
+    )
 
 
 def name_stop(purpose: job_pb.StopPurpose.ValueType, stop_id: int, language: Language) -> str:

@@ -108,7 +108,7 @@ class Rows:
             self.accounts.add(event, getattr(event, kind))
             shift = get_event_shift(event)
             if shift.shift_id:
-                courier_id = event.courier_offline.courier_id or event.operator_acted.intervention.courier_id
+                courier_id = event.operator_acted.intervention.courier_id or getattr(event, kind).courier_id
                 self.shifts[shift.shift_id] = (
                     event.sequence,
                     courier_id,

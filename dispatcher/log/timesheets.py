@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncpg
 
-from dispatcher.core.events import get_event_shift
+from dispatcher.core.events import event_body, get_event_shift
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.sql import query
 from dispatcher.log.store import to_sql_time
@@ -23,13 +23,13 @@ async def fetch_month(
     sheets: dict[str, list[months_pb.TimesheetRow]] = {}
     for row in rows:
         event = Event.FromString(row["body"])
-        correction = event.operator_acted
+        reason = event.operator_acted.intervention.reason
         sheets.setdefault(row["courier_id"], []).append(
             months_pb.TimesheetRow(
                 shift=get_event_shift(event),
                 sequence=event.sequence,
-                decision_id=correction.decision_id,
-                reason=correction.intervention.reason,
+                decision_id=event_body(event).decision_id,
+                reason=reason,
             )
         )
     return sheets

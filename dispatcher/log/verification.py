@@ -60,6 +60,7 @@ class LogChecker:
     - A job is placed once, has one courier at a time, and ends once. Only an expired job can queue again.
     - A job has one open offer, or those of one wave. One courier accepts, and the other offers then count as taken.
     - A courier has one offer at a time, and no more jobs than the policy allows.
+    - A courier goes offline with a job only if somebody keeps its goods.
     - One courier at a time has a scheduled job reserved.
     - Plans keep the invariants of ``PlanChecker``.
     - An offer is answered once, for all of its jobs. Each side rates a job once.
@@ -83,6 +84,8 @@ class LogChecker:
     parcels: set[str] = field(default_factory=set)
     # job id -> courier who has accepted the job
     courier_by_job: dict[str, str] = field(default_factory=dict)
+    # Jobs whose goods are kept between two shifts
+    kept: set[str] = field(default_factory=set)
     # job id -> courier who has reserved the scheduled job
     reserved_by: dict[str, str] = field(default_factory=dict)
     # (job, side) of every rating
@@ -199,10 +202,19 @@ class LogChecker:
             case events_pb.CourierOnline():
                 if body.courier_id in self.jobs_by_courier:
                     yield f"courier {body.courier_id} is already online"
-                self.jobs_by_courier[body.courier_id] = set()
+                self.jobs_by_courier[body.courier_id] = {
+                    job_id for job_id in self.kept if self.courier_by_job.get(job_id) == body.courier_id
+                }
+            case events_pb.GoodsKept():
+                if self.courier_by_job.get(body.job_id) != body.courier_id or self.jobs[body.job_id] != "aboard":
+                    yield f"courier {body.courier_id} does not have the goods of job {body.job_id}"
+                if body.keeper:
+                    self.kept.add(body.job_id)
+                else:
+                    self.kept.discard(body.job_id)
             case events_pb.CourierOffline():
                 held_jobs = self.jobs_by_courier.pop(body.courier_id, None)
-                if held_jobs != set() or body.courier_id in self.offer_by_courier:
+                if held_jobs is None or held_jobs - self.kept or body.courier_id in self.offer_by_courier:
                     yield f"courier {body.courier_id} goes offline twice, or with a job or an offer"
             case events_pb.OfferMade():
                 yield from self._check_offer(body.offer)
@@ -215,6 +227,7 @@ class LogChecker:
                 if self.courier_by_job.pop(body.job_id, None) != body.courier_id:
                     yield f"courier {body.courier_id} does not hold job {body.job_id}"
                 self.jobs_by_courier.get(body.courier_id, set()).discard(body.job_id)
+                self.kept.discard(body.job_id)
             case events_pb.ReservationAnswered() if body.outcome == ACCEPTED:
                 first_courier_id = self.reserved_by.setdefault(body.job_id, body.courier_id)
                 if first_courier_id != body.courier_id:

@@ -12,7 +12,7 @@ from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import get_why
 from dispatcher.money.accounts import SETTLEMENT, OpenAccounts, compute_balance_changes, get_account_balances, post
 from dispatcher.money.ledger import ADJUSTMENT, CANCELLATION, REFUND, WORKERS, compute_imbalance
-from dispatcher.money.wages import build_paid_shift
+from dispatcher.money.wages import compute_gross
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -94,10 +94,7 @@ class LedgerCheck:
         shift = get_event_shift(event)
         if shift.shift_id:
             self._wages[shift.shift_id] += _sum_legs(body.postings, COURIER)
-            due = build_paid_shift(
-                shift.start_time.seconds, shift.end_time.seconds, shift.breaks.seconds, shift.hourly_wage
-            )
-            violations += _check_amount("the shift is paid", self._wages[shift.shift_id], due.gross_minor_units)
+            violations += _check_amount("the shift is paid", self._wages[shift.shift_id], compute_gross(shift))
 
         # An entry is checked against the balances before its own postings.
         if name == "operator_acted" and body.intervention.person_id:

@@ -46,6 +46,8 @@ def pays_driving(policy: policy_pb.Policy, day: str) -> bool:
 
 # After this time, the courier has probably forgotten to go offline. The market ends the shift, and marks it.
 LONG_SHIFT_US = 12 * HOUR_US
+# A shift or a break that goes on for so many seconds after a sign of work is marked.
+QUIET_S = 2 * 3600
 
 # --- Waiting for goods
 

@@ -2,37 +2,42 @@
 
 from __future__ import annotations
 
-from google.protobuf.duration_pb2 import Duration
-from google.protobuf.timestamp_pb2 import Timestamp
-
 from dispatcher.core.reasons import Value, build_reason, to_money_value
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import div_round_half_up
 from gig.v1 import types_pb2 as types_pb
-from gig.v1.months_pb2 import Shift
+from gig.v1.months_pb2 import Shift, ShiftClaim
 
 
-def build_paid_shift(start_s: int, end_s: int, breaks_s: int, hourly_wage: int) -> Shift:
-    """Return a shift with its wages, without an id. Times are in Unix seconds, and the wage is in minor units."""
-    worked_s = max(end_s - start_s - breaks_s, 0)
-    return Shift(
-        start_time=Timestamp(seconds=start_s),
-        end_time=Timestamp(seconds=end_s),
-        breaks=Duration(seconds=breaks_s),
-        worked=Duration(seconds=worked_s),
-        hourly_wage=hourly_wage,
-        gross_minor_units=div_round_half_up(hourly_wage * worked_s, 3600),
-    )
+def compute_worked_s(times: Shift | ShiftClaim) -> int:
+    """Return the seconds from the start of a shift to its end, without the breaks."""
+    return max(times.end_time.seconds - times.start_time.seconds - times.breaks.seconds, 0)
+
+
+def compute_gross(shift: Shift) -> int:
+    """Return the wages of a shift in minor units, from its times and its hourly wages."""
+    return sum(div_round_half_up(wage * seconds, 3600) for wage, seconds in _split_by_wage(shift))
 
 
 def build_wage_postings(shift: Shift, courier_id: str, currency: str, posted: int = 0) -> types_pb.Postings:
     """Return the postings of a shift's wages, less the minor units that are ``posted`` for it already."""
-    time = Value(seconds=shift.worked.seconds)
-    wage = to_money_value(shift.hourly_wage, currency)
-    if posted:
-        why = build_reason(types_pb.REASON_CODE_CORRECTED_WAGES, time, wage, to_money_value(posted, currency))
-    else:
-        why = build_reason(types_pb.REASON_CODE_WAGES, time, wage)
+    postings = types_pb.Postings()
+    for wage, seconds in _split_by_wage(shift):
+        values = Value(seconds=seconds), to_money_value(wage, currency)
+        if posted:
+            why = build_reason(types_pb.REASON_CODE_CORRECTED_WAGES, *values, to_money_value(posted, currency))
+        else:
+            why = build_reason(types_pb.REASON_CODE_WAGES, *values)
 
-    line = types_pb.PriceLine(kind=ledger.WAGES, minor_units=shift.gross_minor_units - posted, why=why)
-    return ledger.build_platform_payment(ledger.COURIER, courier_id, currency, line)
+        amount = div_round_half_up(wage * seconds, 3600) - posted
+        line = types_pb.PriceLine(kind=ledger.WAGES, minor_units=amount, why=why)
+        postings.MergeFrom(ledger.build_platform_payment(ledger.COURIER, courier_id, currency, line))
+        posted = 0
+    return postings
+
+
+def _split_by_wage(shift: Shift) -> list[tuple[int, int]]:
+    """Return each hourly wage of a shift with the seconds that earn it."""
+    next_day_s = shift.next_day_worked.seconds
+    first_day = shift.hourly_wage, compute_worked_s(shift) - next_day_s
+    return [first_day, (shift.next_day_wage, next_day_s)] if next_day_s else [first_day]

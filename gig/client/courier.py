@@ -130,8 +130,13 @@ class AsyncCourierClient(AsyncPerson):
         self._send(go_online=online)
 
     async def go_offline(self, reason: str = "") -> None:
-        """End the shift. Jobs not yet picked up go to other couriers; a job aboard must be finished first."""
-        self._send(go_offline=courier_pb.GoOffline(reason=reason))
+        """End the shift as of now, even if the message leaves later.
+
+        Jobs not yet picked up go to other couriers; a job aboard must be finished first.
+        """
+        offline = courier_pb.GoOffline(reason=reason)
+        set_device_time(offline.occurred_time, self._clock())
+        self._send(go_offline=offline)
 
     async def set_destination(self, to: AnyPosition | None) -> None:
         """Limit offers to jobs that end nearer to a place, for example the courier's home. None removes the limit."""

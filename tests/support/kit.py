@@ -171,11 +171,11 @@ class MarketHarness:
         self.round()
         self.answer(self.job(job_id).offer_id, courier_id)
 
-    def hold(self, jobs: list[str], courier_id: str = "bo") -> None:
-        """Bring a courier online who accepts as many deliveries as the policy allows."""
+    def hold(self, jobs: list[str], courier_id: str = "bo", kind: int = types_pb.JOB_KIND_DELIVERY) -> None:
+        """Bring a courier online who accepts as many jobs as the policy allows."""
         self.online(courier_id, capacity=types_pb.Load(persons=4, parcels=8, weight_grams=100_000))
         for job_id in jobs:
-            self.place(job_id, kind=types_pb.JOB_KIND_DELIVERY)
+            self.place(job_id, kind=kind)
         self.round()
         for offer_id in list(queries.offers(self.market)):
             self.answer(offer_id, courier_id)
@@ -189,6 +189,14 @@ class MarketHarness:
         self.progress("PICKED_UP", job_id, courier_id)
         self.wait(trip_s)
         self.progress("COMPLETED", job_id, courier_id)
+
+    def end_lost_delivery(self, job_id: str = "job") -> None:
+        """End a delivery after lost contact like a ride, as logs of version 0.3.0 have it."""
+        job = self.job(job_id)
+        job.kind = types_pb.JOB_KIND_RIDE
+        events = self.market.decide(Command(commands.EndLostJobs(courier_id=job.courier_id)), self.now)
+        job.kind = types_pb.JOB_KIND_DELIVERY
+        self.take(events)
 
     def job(self, job_id: str = "job") -> job_pb.Job:
         return queries.job(self.market, job_id)

@@ -325,6 +325,15 @@ def describe_completion(body: events_pb.JobCompleted, narrator: Narrator) -> str
     return join_sentences(sentence, describe_payments(body.postings, narrator))
 
 
+def describe_keeping(body: events_pb.GoodsKept, narrator: Narrator) -> str:
+    messages = {
+        job_pb.GOODS_KEEPER_COURIER: N_("{courier} keeps the goods of job {job} until the next shift."),
+        job_pb.GOODS_KEEPER_DEPOT: N_("{courier} left the goods of job {job} at the depot."),
+    }
+    message = messages.get(body.keeper, N_("{courier} is en route again with the goods of job {job}."))
+    return narrator.gettext(message, courier=body.courier_id, job=body.job_id)
+
+
 def describe_proof(body: events_pb.ProofAdded, narrator: Narrator) -> str:
     if not body.HasField("proof"):
         return narrator.gettext("{courier} added a proof, deleted since then.", courier=body.courier_id)

@@ -2,13 +2,24 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import duration_us, occurred_us, timestamp_us
+from dispatcher.core.times import SECOND, duration_us, occurred_time, occurred_us, tap_us, timestamp_us
+from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.shared.reservations import update_reserved_columns
-from dispatcher.market.shared.updates import add_earnings, end_silence, open_online_period, open_period, refresh_courier
-from dispatcher.market.state.couriers import Clock
+from dispatcher.market.shared.updates import (
+    add_earnings,
+    end_keeping,
+    end_silence,
+    get_job_for_update,
+    open_online_period,
+    open_period,
+    refresh_courier,
+    update_plan_columns,
+)
+from dispatcher.market.state.couriers import Clock, note_work
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.zone_queue import TOOK_JOB, ZoneQueue
 from dispatcher.market.travel.disclosure import scatter_e7
+from dispatcher.market.travel.plans import update_etas
 from geo.positions.cells import cell_at
 from geo.units import E7, to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -38,6 +49,10 @@ def courier_online(state: MarketState, event: Event) -> None:
     courier.may_reorder = body.may_reorder
     if old_courier is not None and old_courier.HasField("clock_offset"):
         courier.clock_offset.CopyFrom(old_courier.clock_offset)
+    if old_courier is not None and old_courier.timekeeping.last_shift.shift_id:
+        courier.timekeeping.last_shift.CopyFrom(old_courier.timekeeping.last_shift)
+    if body.tap_time.seconds:
+        courier.timekeeping.start_tap_time.CopyFrom(body.tap_time)
 
     state.couriers[body.courier_id] = courier
     state.courier_index[body.courier_id] = body.courier_number
@@ -51,6 +66,33 @@ def courier_online(state: MarketState, event: Event) -> None:
     state.clocks.setdefault(body.courier_id, Clock()).begin_shift(state.time_us, state.policy.version, position)
     open_online_period(state, courier)
 
+    if old_courier is not None and old_courier.job_ids:
+        courier.job_ids.extend(old_courier.job_ids)
+        courier.plan.extend(old_courier.plan)
+        update_etas(state, courier, position, state.time_us)
+        update_plan_columns(state, courier)
+        refresh_courier(state, courier)
+        open_period(state, body.courier_id)
+
+
+def goods_kept(state: MarketState, event: Event) -> None:
+    body = event.goods_kept
+    job = get_job_for_update(state, body.job_id, event)
+    if not body.keeper:
+        end_keeping(job, state.time_us)
+        return
+
+    job.kept.keeper = body.keeper
+    job.kept.since.CopyFrom(occurred_time(body, event.time))
+    for stop in open_stops(job):  # the courier must come again, and nobody pays for the night as waiting
+        stop.ClearField("arrive_time")
+
+
+def shift_revised(state: MarketState, event: Event) -> None:
+    body = event.shift_revised
+    add_earnings(state, body.courier_id, body.postings)
+    state.couriers[body.courier_id].timekeeping.last_shift.CopyFrom(body.shift)
+
 
 def courier_closing(state: MarketState, event: Event) -> None:
     courier = state.couriers[event.courier_closing.courier_id]
@@ -59,16 +101,32 @@ def courier_closing(state: MarketState, event: Event) -> None:
 
 
 def courier_break_set(state: MarketState, event: Event) -> None:
-    courier = state.couriers[event.courier_break_set.courier_id]
-    if not event.courier_break_set.on_break:
-        start_s = courier.break_start_time.seconds or event.time.seconds
-        courier.breaks.seconds += event.time.seconds - start_s
-        courier.break_end_time.CopyFrom(event.time)
-        courier.ClearField("break_start_time")
+    body = event.courier_break_set
+    courier = state.couriers[body.courier_id]
+    timekeeping = courier.timekeeping
+    at_time = occurred_time(body, event.time)
+    tap_s = tap_us(body.occurred, state.time_us) // SECOND
+    note_work(courier, at_time.seconds)
+
+    if not body.on_break:
+        length_s = at_time.seconds - (courier.break_start_time.seconds or at_time.seconds)
+        if timekeeping.break_tap_time.seconds:
+            timekeeping.excess_breaks.seconds += length_s - max(tap_s - timekeeping.break_tap_time.seconds, 0)
+        courier.breaks.seconds += length_s
+        courier.break_end_time.CopyFrom(at_time)
+        _clear_break(courier)
     elif not courier.HasField("break_start_time"):
-        courier.break_start_time.CopyFrom(event.time)
+        courier.break_start_time.CopyFrom(at_time)
+        timekeeping.break_tap_time.seconds = tap_s
+        timekeeping.break_delay.seconds = event.time.seconds - at_time.seconds
 
     refresh_courier(state, courier)
+
+
+def _clear_break(courier: courier_pb.Courier) -> None:
+    courier.ClearField("break_start_time")
+    courier.timekeeping.ClearField("break_tap_time")
+    courier.timekeeping.ClearField("break_delay")
 
 
 def courier_offline(state: MarketState, event: Event) -> None:
@@ -83,8 +141,10 @@ def courier_offline(state: MarketState, event: Event) -> None:
         state.departed[number] = cell_at(latitude / E7, longitude / E7, state.policy.surge.resolution)
 
     courier.closing = False
-    courier.ClearField("break_start_time")
     courier.ClearField("free_time")
+    if courier.hourly_wage:
+        _clear_break(courier)
+        courier.timekeeping.last_shift.CopyFrom(body.shift)
     if courier.kept_place.zone:
         courier.ClearField("kept_place")
 

@@ -5,9 +5,17 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copy_message, value_name
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import SECOND, tap_us, timestamp, timestamp_us
 from dispatcher.languages.reasons import format_reason
-from dispatcher.market.couriers.shifts import close_shift, release_work
+from dispatcher.market.couriers import taps
+from dispatcher.market.couriers.shifts import (
+    COURIER_KEEPS,
+    NOBODY_KEEPS,
+    begin_shift,
+    can_end_now,
+    close_shift,
+    release_work,
+)
 from dispatcher.market.job_model.parameters import MAX_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
 from dispatcher.market.rounds.assigned import check_reason
@@ -15,7 +23,7 @@ from dispatcher.market.rounds.offers import accept, build_answer, build_withdraw
 from dispatcher.market.rounds.plan_checks import find_withdrawal_reason, has_basis_changed, replan_offer
 from dispatcher.market.shared.job_checks import check_at_most
 from dispatcher.market.shared.queue_rules import leave_zone_queues
-from dispatcher.market.state.couriers import iter_admission_problems
+from dispatcher.market.state.couriers import get_last_work_s, iter_admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -30,6 +38,8 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, SetDestinationRequest
 
 OFFLINE = courier_pb.COURIER_STATE_OFFLINE
+SILENT_PHONE = "the phone was silent"
+WENT_OFFLINE = "the courier went offline"
 
 
 @decides(GoOnlineRequest)
@@ -68,19 +78,35 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     if online.HasField("destination"):
         event.destination.CopyFrom(online.destination)
     event.may_reorder = online.may_reorder
+    if event.hourly_wage and (tap := taps.read_tap(request.courier_id, online, context)):
+        start_us = taps.find_start_tap_us(state.couriers.get(request.courier_id), tap, context.now_us)
+        event.tap_time.CopyFrom(timestamp(start_us))
 
-    context.add(courier_online=event)
+    begin_shift(state, event, context)
     return request.courier_id
 
 
 @decides(GoOfflineRequest)
 def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) -> str:
-    """End a shift at the courier's wish."""
-    take_offline(state, request.courier_id, request.offline.reason, job_pb.FAULT_COURIER, context)
+    """End a shift at the courier's wish, as of their tap."""
+    offline = request.offline
+    now_us = context.now_us
+    courier = state.courier(request.courier_id)
+    tap = taps.read_tap(request.courier_id, offline, context)
+    if courier.state == OFFLINE and tap and taps.revise_shift(state, courier, tap, context):
+        return request.courier_id
+
+    get_working_courier(state, request.courier_id, offline.goods_keeper)
+    release_work(state, courier, WENT_OFFLINE, job_pb.FAULT_COURIER, context)
+    if tap is None or not taps.is_in_shift(courier, tap, now_us):
+        close_shift(state, courier, offline.reason, now_us, context, offline.goods_keeper)
+        return request.courier_id
+
+    counted_us = state.clocks[request.courier_id].counted_until_us
+    at_us = taps.count_tap(tap, get_last_work_s(courier) * SECOND if courier.hourly_wage else counted_us, now_us)
+    close_shift(state, courier, offline.reason, at_us, context, offline.goods_keeper, tap_us(tap, now_us))
+    context.set_occurred(tap)
     return request.courier_id
-
-
-SILENT_PHONE = "the phone was silent"
 
 
 @decides(commands.EndSilentShift)
@@ -92,13 +118,13 @@ def end_silent_shift(state: MarketState, request: commands.EndSilentShift, conte
 
 @decides(commands.EndLongShift)
 def end_long_shift(state: MarketState, request: commands.EndLongShift, context: Context) -> str:
-    """End a shift that the courier has probably forgotten. Nobody is at fault."""
-    courier = get_working_courier(state, request.courier_id)
+    """End a shift that the courier has probably forgotten. Nobody is at fault, and the courier keeps any goods."""
+    courier = _get_online_courier(state, request.courier_id)
     why = types_pb.Reason(
         code=types_pb.REASON_CODE_LONG_SHIFT, values=[types_pb.ReasonValue(duration_us=LONG_SHIFT_US)]
     )
     release_work(state, courier, format_reason(why), job_pb.FAULT_NOBODY, context, why)
-    close_shift(state, courier, format_reason(why), context.now_us, context)
+    close_shift(state, courier, format_reason(why), context.now_us, context, COURIER_KEEPS)
     return request.courier_id
 
 
@@ -110,7 +136,7 @@ def take_offline(
     If accepted jobs return to the queue, ``fault`` says who is at fault.
     """
     courier = get_working_courier(state, courier_id)
-    release_work(state, courier, "the courier went offline", fault, drafts)
+    release_work(state, courier, WENT_OFFLINE, fault, drafts)
     close_shift(state, courier, reason, drafts.now_us, drafts)
 
 
@@ -127,7 +153,7 @@ def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: 
             context.add(offer_answered=build_withdrawal(state.offers[courier.offer_id], why))
         leave_zone_queues(state, courier.courier_id, "went offline", context)
 
-    context.add(courier_break_set=events_pb.CourierBreakSet(courier_id=courier.courier_id, on_break=request.on_break))
+    taps.draft_break(courier, taps.read_tap(courier.courier_id, request, context), context, on_break=request.on_break)
     return courier.courier_id
 
 
@@ -212,10 +238,12 @@ def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str)
     return WrongState(f"OFFER_{outcome}", texts[outcome], offer_id=offer_id, outcome=outcome)
 
 
-def get_working_courier(state: MarketState, courier_id: str) -> courier_pb.Courier:
-    """Return a courier whose shift is not ending. Raise NotFound or WrongState."""
+def get_working_courier(
+    state: MarketState, courier_id: str, keeper: job_pb.GoodsKeeper.ValueType = NOBODY_KEEPS
+) -> courier_pb.Courier:
+    """Return a courier whose shift is not ending, or can end now with this keeper. Raise NotFound or WrongState."""
     courier = _get_online_courier(state, courier_id)
-    if courier.closing:
+    if courier.closing and not can_end_now(state, courier, keeper):
         text = "the shift is already ending: it ends with the last drop-off"
         raise WrongState("ALREADY_CLOSING", text, job_id=courier.job_ids[0])
     return courier

@@ -1,4 +1,7 @@
-"""Lost contact: record that a courier's phone is silent after a pickup, and end the job after a timeout."""
+"""Lost contact: record that a courier's phone is silent after a pickup, and act after a timeout.
+
+A ride then ends. A delivery stays open, because only a person can say where its goods are.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,13 @@ from dispatcher.core.formatting import format_choice, format_duration, format_pe
 from dispatcher.core.reasons import Value, build_reason
 from dispatcher.core.times import duration_us, timestamp, timestamp_us
 from dispatcher.languages.reasons import format_reason
-from dispatcher.market.couriers.shifts import end_shift, get_picked_up_job_ids, release_work
+from dispatcher.market.couriers.shifts import (
+    COURIER_KEEPS,
+    draft_keeping,
+    end_shift,
+    get_picked_up_job_ids,
+    release_work,
+)
 from dispatcher.market.job_model.lifecycle import SILENT, Step, next_state
 from dispatcher.market.job_model.stops import FIRST, LAST, to_stop_key
 from dispatcher.market.state.market import MarketState
@@ -34,7 +43,7 @@ class LostJob:
 
 
 def find_lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
-    """Yield the picked-up jobs of a courier whose phone is silent, with the time at which the market ends each."""
+    """Yield the picked-up jobs of a courier whose phone is silent, each with the end of its timeout."""
     courier = state.couriers[courier_id]
     since_us = timestamp_us(courier.silent_since)
     end_after_us = duration_us(state.policy.jobs.lost_contact.end_after)
@@ -58,10 +67,17 @@ def _estimate_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id
 
 def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str:
     """Return the problem, what the market does about it, and what the operator can do."""
-    rule = state.get_job_policy(state.jobs[lost_job.job_id]).jobs.lost_contact
-    return (
+    job = state.jobs[lost_job.job_id]
+    silence = (
         f"The phone of courier {lost_job.courier_id}, who has picked up job {lost_job.job_id}, has been silent for "
-        f"{format_duration(now_us - lost_job.silent_since_us)}. If it stays silent, the job ends as failed at "
+        f"{format_duration(now_us - lost_job.silent_since_us)}."
+    )
+    if job.kind == types_pb.JOB_KIND_DELIVERY:
+        return f"{silence} The job stays open. Call the courier. Then complete it, hand it over, or end it."
+
+    rule = state.get_job_policy(job).jobs.lost_contact
+    return (
+        f"{silence} If it stays silent, the job ends as failed at "
         f"{format_time(lost_job.ends_us, state.time_zone)} (at fault: {format_choice(job_pb.Fault, rule.fault)}). "
         f"The client then pays {format_percent(rule.fare_basis_points)} of the fare, and the courier gets "
         f"{format_percent(rule.pay_basis_points)} of the pay, at once as far as they have driven. "
@@ -97,24 +113,28 @@ def record_regained_contact(state: MarketState, request: events_pb.ContactRegain
 
 @decides(commands.EndLostJobs)
 def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Context) -> str:
-    """Fail the jobs whose timeout has passed. The policy sets the fault, the fare and the pay."""
+    """Fail the rides whose timeout has passed. The policy sets the fault, the fare and the pay."""
     courier = state.courier(request.courier_id)
     if not courier.HasField("silent_since"):
         return courier.courier_id
 
     jobs = list(find_lost_jobs(state, courier.courier_id))
     overdue_jobs = [job for job in jobs if job.ends_us <= context.now_us]
+    delivery_ids = [job.job_id for job in jobs if state.jobs[job.job_id].kind == types_pb.JOB_KIND_DELIVERY]
     postings = types_pb.Postings()
     for job in overdue_jobs:
+        if job.job_id in delivery_ids:
+            continue
         event = context.add(job_failed=_build_job_failed(state, job, context.now_us))
         event.job_failed.decision_id = context.new_id("lost contact", event)
         postings.legs.extend(event.job_failed.postings.legs)
 
-    # End the shift with the last job. A courier who is paid by the hour stays on paid time, unless their shift was
+    # End the shift with the last timeout. A courier who is paid by the hour stays on paid time, unless their shift was
     # already ending.
     has_ended_all = overdue_jobs and len(overdue_jobs) == len(jobs)
     if has_ended_all and (courier.closing or not courier.hourly_wage):
         release_work(state, courier, format_reason(SILENT), job_pb.FAULT_NOBODY, context)
+        draft_keeping(courier.courier_id, delivery_ids, COURIER_KEEPS, context)
         end_shift(state, courier.courier_id, format_reason(SILENT), postings, context.now_us, context)
     return courier.courier_id
 

@@ -1,8 +1,11 @@
-"""End shifts: by the courier, by a rule of the policy, or with the last drop-off."""
+"""Begin and end shifts. A shift can end with goods aboard: their jobs stay with the courier until the next one."""
 
 from __future__ import annotations
 
-from dispatcher.core.times import SECOND, timestamp_us
+from collections.abc import Iterable
+
+from dispatcher.core.times import timestamp_us
+from dispatcher.market.couriers.taps import build_ended_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import SILENT, build_release_event
 from dispatcher.market.reservations.decide import end_confirmed
@@ -11,13 +14,15 @@ from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger, wages
-from dispatcher.money.terms import LONG_SHIFT_US
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.months_pb2 import Shift
 from gig.v1.types_pb2 import Reason
 
+COURIER_KEEPS = job_pb.GOODS_KEEPER_COURIER
+NOBODY_KEEPS = job_pb.GOODS_KEEPER_UNSPECIFIED
 _FAULT_REASONS = {
     job_pb.FAULT_COURIER: Reason(code=types_pb.REASON_CODE_WENT_OFFLINE),
     job_pb.FAULT_NOBODY: SILENT,
@@ -28,6 +33,27 @@ _FAULT_REASONS = {
 def get_picked_up_job_ids(state: MarketState, courier: courier_pb.Courier) -> list[str]:
     """Return the ids of the jobs that the courier has picked up and not ended."""
     return [job_id for job_id in courier.job_ids if state.jobs[job_id].state == lifecycle.PICKED_UP]
+
+
+def begin_shift(state: MarketState, online: events_pb.CourierOnline, drafts: Drafts) -> None:
+    """Take a courier online. Goods that were kept since their last shift are en route again."""
+    drafts.add(courier_online=online)
+    if online.courier_id in state.couriers:
+        draft_keeping(online.courier_id, state.couriers[online.courier_id].job_ids, NOBODY_KEEPS, drafts)
+
+
+def draft_keeping(
+    courier_id: str, job_ids: Iterable[str], keeper: job_pb.GoodsKeeper.ValueType, drafts: Drafts
+) -> None:
+    """Record who keeps the goods of these jobs between two shifts of their courier."""
+    for job_id in job_ids:
+        drafts.add(goods_kept=events_pb.GoodsKept(job_id=job_id, courier_id=courier_id, keeper=keeper))
+
+
+def can_end_now(state: MarketState, courier: courier_pb.Courier, keeper: job_pb.GoodsKeeper.ValueType) -> bool:
+    """Return whether a shift can end at once: no rider is aboard, and there are no goods or they have a ``keeper``."""
+    jobs = (state.jobs[job_id] for job_id in get_picked_up_job_ids(state, courier))
+    return all(keeper and job.kind == types_pb.JOB_KIND_DELIVERY for job in jobs)
 
 
 def release_work(
@@ -55,12 +81,21 @@ def release_work(
     leave_zone_queues(state, courier.courier_id, "went offline", drafts)
 
 
-def close_shift(state: MarketState, courier: courier_pb.Courier, reason: str, now_us: int, drafts: Drafts) -> None:
-    """End the shift now, or with the last drop-off if the courier has picked up a job."""
-    if get_picked_up_job_ids(state, courier):
+def close_shift(
+    state: MarketState,
+    courier: courier_pb.Courier,
+    reason: str,
+    at_us: int,
+    drafts: Drafts,
+    keeper: job_pb.GoodsKeeper.ValueType = NOBODY_KEEPS,
+    tap_us: int = 0,
+) -> None:
+    """End the shift at ``at_us`` if it can end, or else with the last drop-off. ``tap_us``: as for ``end_shift``."""
+    if can_end_now(state, courier, keeper):
+        draft_keeping(courier.courier_id, get_picked_up_job_ids(state, courier), keeper, drafts)
+        end_shift(state, courier.courier_id, reason, None, at_us, drafts, tap_us)
+    elif not courier.closing:
         drafts.add(courier_closing=events_pb.CourierClosing(courier_id=courier.courier_id, reason=reason))
-    else:
-        end_shift(state, courier.courier_id, reason, None, now_us, drafts)
 
 
 def end_closing_shift(
@@ -85,6 +120,7 @@ def end_shift(
     last_pay: types_pb.Postings | None,
     now_us: int,
     drafts: Drafts,
+    tap_us: int = 0,
 ) -> None:
     """Take the courier offline, and post the wages, or top up the pay of the shift to the hourly guarantee.
 
@@ -97,10 +133,11 @@ def end_shift(
         last_pay: The postings of jobs that end at the same time.
         now_us: The market time in microseconds.
         drafts: Receives the event.
+        tap_us: When the courier tapped for the end, if that was earlier.
     """
     courier = state.courier(courier_id)
     if courier.hourly_wage:
-        _end_hourly_shift(state, courier, reason, now_us, drafts)
+        _draft_wages(state, courier_id, reason, build_ended_shift(state, courier, now_us, tap_us or now_us), drafts)
         return
 
     clock = state.clocks[courier_id]
@@ -118,22 +155,14 @@ def end_shift(
     )
 
 
-def _end_hourly_shift(
-    state: MarketState, courier: courier_pb.Courier, reason: str, now_us: int, drafts: Drafts
-) -> None:
-    """Draft the end of a shift with its timesheet row. During a break, the paid time ends where the break began."""
-    start_s = courier.online_time.seconds
-    end_s = courier.break_start_time.seconds or now_us // SECOND
-    shift = wages.build_paid_shift(start_s, max(start_s, end_s), courier.breaks.seconds, courier.hourly_wage)
-    shift.needs_check = now_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US
-
-    postings = wages.build_wage_postings(shift, courier.courier_id, state.policy.currency_code)
+def _draft_wages(state: MarketState, courier_id: str, reason: str, shift: Shift, drafts: Drafts) -> None:
+    """Draft the end of a shift by the hour, with its row of the timesheet."""
+    postings = wages.build_wage_postings(shift, courier_id, state.policy.currency_code)
     event = drafts.add(
-        courier_offline=events_pb.CourierOffline(
-            courier_id=courier.courier_id, reason=reason, shift=shift, postings=postings
-        )
+        courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, shift=shift, postings=postings)
     )
     event.courier_offline.shift.shift_id = event.sequence
+    event.courier_offline.decision_id = drafts.new_id("shift", event)
 
 
 def _compute_shift_work(courier: courier_pb.Courier, now_us: int) -> floors.Work:

@@ -160,6 +160,8 @@ _APPLIERS: dict[str, Callable[[MarketState, Event], None]] = require_exhaustive(
         "progress_flagged": lambda _state, _event: None,
         "courier_online": couriers.courier_online,
         "courier_break_set": couriers.courier_break_set,
+        "shift_revised": couriers.shift_revised,
+        "goods_kept": couriers.goods_kept,
         "courier_closing": couriers.courier_closing,
         "courier_offline": couriers.courier_offline,
         "courier_destination_set": couriers.courier_destination_set,

@@ -459,8 +459,7 @@ class Driver:
         state = self._market.state
         for number in sorted(state.columns.hourly):
             courier = state.couriers[state.columns.ids[number]]
-            is_working = courier.state != COURIER_STATE_OFFLINE and not courier.closing
-            if is_working and now_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US:
+            if courier.state != COURIER_STATE_OFFLINE and now_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US:
                 command = Command(commands.EndLongShift(courier_id=courier.courier_id))
                 yield partial(self._market.decide, command, now_us)
 

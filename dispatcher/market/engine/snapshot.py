@@ -42,6 +42,7 @@ def save(state: MarketState) -> snapshot_pb.MarketSnapshot:
         secret=state.secret,
         policy=state.policy,
         earlier_policies=state.earlier_policies,
+        past_wages=state.past_wages,
         announced=state.announced,
         zones_geojson=state.zones_geojson,
         zones_sequence=state.zones_sequence,
@@ -125,8 +126,8 @@ def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> Non
         saved.clocks.append(couriers.save_clock(courier_id, state.clocks[courier_id]))
 
         row = saved.courier_columns.add(courier_number=number)
-        if courier.state == courier_pb.COURIER_STATE_OFFLINE:
-            # A snapshot must not keep positions longer than the log, and an ended shift needs no positions.
+        if courier.state == courier_pb.COURIER_STATE_OFFLINE and not courier.job_ids:
+            # A snapshot must not keep positions longer than the log, and ended work needs no positions.
             saved.couriers[-1].ClearField("destination")
             saved.clocks[-1].ClearField("counted_position")
             saved.clocks[-1].ClearField("counted_position_time")
@@ -217,6 +218,7 @@ def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
         time_us=timestamp_us(saved.time),
         policy=saved.policy,
         earlier_policies=list(saved.earlier_policies),
+        past_wages=list(saved.past_wages),
         time_zone_rules=saved.time_zone_rules,
         delays=StopDelays(
             legs=list(delays.legs),

@@ -8,7 +8,7 @@ from operator import add, attrgetter, sub
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.market.job_model.orders import get_spec_path
 from dispatcher.market.job_model.schedule import Leg, get_priced_legs, set_legs
 from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, get_route
@@ -124,3 +124,9 @@ def _add(first: Amounts, second: Amounts) -> Amounts:
 
 def _subtract(first: Amounts, second: Amounts) -> Amounts:
     return tuple(map(sub, first, second))
+
+
+def compute_kept_us(job: job_pb.Job, at_us: int) -> int:
+    """Return for how long the goods of a job have been kept between its courier's shifts, up to a market time."""
+    since_us = timestamp_us(job.kept.since) or at_us
+    return duration_us(job.kept.earlier) + max(at_us - since_us, 0)

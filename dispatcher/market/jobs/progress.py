@@ -7,7 +7,7 @@ from typing import NamedTuple
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import SECOND, STEPS, duration, duration_us, timestamp, timestamp_us
+from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
 from dispatcher.market.changes.call_offs import call_off
 from dispatcher.market.changes.cancellation_fees import build_cancellation_postings
 from dispatcher.market.changes.follow_ups import (
@@ -18,10 +18,11 @@ from dispatcher.market.changes.follow_ups import (
     price_without_follow_ups,
 )
 from dispatcher.market.couriers.shifts import end_closing_shift
+from dispatcher.market.couriers.taps import draft_break
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import takes_cash
 from dispatcher.market.job_model.lifecycle import FOLLOW_UP_STEPS, PROGRESS_STEPS, Step, build_release_event, next_state
-from dispatcher.market.job_model.loads import extract_courier_part
+from dispatcher.market.job_model.loads import compute_kept_us, extract_courier_part
 from dispatcher.market.job_model.promises import build_trip
 from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import (
@@ -173,8 +174,6 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
     ends_shift = draft_consequences(state, position, at_us, now_us, context)
     if not ends_shift and job.courier_id in state.silent:
         context.add(contact_regained=events_pb.ContactRegained(courier_id=job.courier_id))
-    if not ends_shift and 0 < state.couriers[job.courier_id].break_start_time.seconds <= at_us // SECOND:
-        context.add(courier_break_set=events_pb.CourierBreakSet(courier_id=job.courier_id, on_break=False))
 
     if implausible_facts:
         flag = transparency_pb.ProgressFlag(
@@ -187,10 +186,11 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
         flag_progress(state, flag, now_us, context)
 
     if occurred is not None:
-        for event in context.events:
-            body_name = event.WhichOneof("body")
-            if body_name in STEPS:
-                getattr(event, body_name).occurred.CopyFrom(occurred)
+        context.set_occurred(occurred)
+
+    courier = state.couriers[job.courier_id]
+    if not ends_shift and 0 < courier.break_start_time.seconds <= at_us // SECOND:
+        draft_break(courier, events_pb.Occurred(reported_time=timestamp(at_us)), context, on_break=False)
     return job.job_id
 
 
@@ -477,6 +477,7 @@ def compute_job_top_up(state: MarketState, job: job_pb.Job, at_us: int) -> types
     if not (state.job_rules.has_job_floor or state.earlier_policies):
         return None
 
+    at_us -= compute_kept_us(job, at_us)
     job = extract_courier_part(job)
     work = {
         floors.ENGAGED: (

@@ -9,6 +9,7 @@ from dispatcher.core import commands
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import duration_us, timestamp, timestamp_us
+from dispatcher.market.couriers.shifts import begin_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import build_requeue_event
 from dispatcher.market.job_model.stops import FIRST, PICKUP_ID, to_point, to_stop_key
@@ -106,7 +107,7 @@ def _continue_shift(
         may_reorder=courier.may_reorder,
         hourly_wage=courier.hourly_wage,
     )
-    drafts.add(courier_online=online)
+    begin_shift(state, online, drafts)
 
 
 def _give_back(

@@ -22,6 +22,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.people_service_pb2 import PastWage
 
 Event = events_pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
@@ -72,6 +73,10 @@ def operator_acted(state: MarketState, event: Event) -> None:
             interrupted.refused.extend(interrupted.waiting)
             _end_wait(state, interrupted, event)
 
+    if kind == transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT and courier_id in state.couriers:
+        timekeeping = state.couriers[courier_id].timekeeping
+        if timekeeping.last_shift.shift_id == intervention.shift.shift_id:
+            timekeeping.ClearField("last_shift")
     if kind == transparency_pb.INTERVENTION_KIND_ADJUST_PAY:
         _record_adjustment(state, event)
 
@@ -164,6 +169,9 @@ def policy_set(state: MarketState, event: Event) -> None:
     old_rating_window = state.policy.ratings.window
     state.earlier_policies = _find_agreed_policies(state) if event.policy_set.keeps_terms else []
     state.roads_digest = event.policy_set.roads_digest
+    old_wage = state.policy.employment.hourly_wage
+    if state.policy.version and old_wage != event.policy_set.policy.employment.hourly_wage:
+        state.past_wages.append(PastWage(hourly_wage=old_wage, until_time=event.time))
     state.enforce(event.policy_set.policy, event.policy_set.time_zone_rules)
     state.renew_travel()
 

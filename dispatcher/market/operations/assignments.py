@@ -14,7 +14,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import duration_us, set_duration, timestamp_us
 from dispatcher.languages.reasons import format_reason
 from dispatcher.market.couriers.decide import get_working_courier
-from dispatcher.market.couriers.shifts import close_shift, release_work
+from dispatcher.market.couriers.shifts import COURIER_KEEPS, close_shift, release_work
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, build_release_event, next_state
 from dispatcher.market.job_model.stops import FIRST, to_point, to_stop_key
@@ -231,8 +231,8 @@ def retry_matching(state: MarketState, request: InterveneRequest, context: Conte
 
 @decides(transparency_pb.INTERVENTION_KIND_END_SHIFT)
 def end_shift_by_operator(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """End a shift: now, or with the last job if the courier has picked one up. The courier is not at fault."""
-    courier = get_working_courier(state, context.item_id)
+    """End a shift: now, or with the last job if a rider is aboard. The courier keeps goods, and is not at fault."""
+    courier = get_working_courier(state, context.item_id, COURIER_KEEPS)
     record_intervention(context, transparency_pb.INTERVENTION_KIND_END_SHIFT, request, courier_id=courier.courier_id)
 
     for job_id in courier.job_ids:
@@ -247,7 +247,7 @@ def end_shift_by_operator(state: MarketState, request: InterveneRequest, context
             )
 
     release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, context, OPERATOR_DECIDED)
-    close_shift(state, courier, BY_OPERATOR, context.now_us, context)
+    close_shift(state, courier, BY_OPERATOR, context.now_us, context, COURIER_KEEPS)
     return courier.courier_id
 
 

@@ -273,6 +273,7 @@ def _add_handover_stop(state: MarketState, job: job_pb.Job, place: types_pb.Plac
 
     drop_change(new_job, BY_OPERATOR)
     forget_courier(new_job)
+    new_job.ClearField("kept")
     return new_job
 
 
@@ -298,6 +299,10 @@ def _find_courier_place(
     state: MarketState, job: job_pb.Job, position: commands.PositionUpdate | None
 ) -> types_pb.Place:
     """Return where the job's courier is. Raise InvalidField if that would reveal the courier's home to the client."""
+    if job.kept.keeper:
+        text = "is required, because the courier is offline: name where the next courier gets the goods"
+        raise InvalidField("handover_place", text, "PLACE_REQUIRED")
+
     here = find_courier_position(state, job, position)
     for stop in get_route(job):
         if scalar_great_circle_m(*to_point(stop.place.position), *here) <= SAME_PLACE_M:

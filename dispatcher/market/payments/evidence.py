@@ -13,7 +13,7 @@ import numpy as np
 
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
-from dispatcher.market.job_model.loads import extract_courier_part
+from dispatcher.market.job_model.loads import compute_kept_us, extract_courier_part
 from dispatcher.market.job_model.stops import FIRST, get_route, was_reached
 from dispatcher.market.payments.odometer import JITTER_M, TRAIL_GAP_US, Odometer, build_reach
 from dispatcher.market.state.market import MarketState
@@ -154,7 +154,7 @@ class JobTrail:
         courier = self._state.couriers[self.job.courier_id]
         assigned_us = timestamp_us(job.assign_time)
         trip_us = duration_us(job.trip_duration)
-        spent_us = self._now_us - assigned_us
+        spent_us = self._now_us - assigned_us - compute_kept_us(self.job, self._now_us)
         # Count all time since the courier's last job ended. Otherwise a short job could validate a long parallel one.
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
 

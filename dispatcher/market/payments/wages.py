@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from datetime import timedelta
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.formatting import format_moment
+from dispatcher.core.time_zones import day_start_us, to_local_day
 from dispatcher.core.times import DAY_US, SECOND, timestamp_us
 from dispatcher.market.shared.interventions import record_intervention
+from dispatcher.market.state.couriers import get_own_wage
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger, wages
@@ -17,6 +20,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.months_pb2 import Shift
+from gig.v1.people_service_pb2 import PastWage, Profile
 
 # --- No pay by the job
 
@@ -66,6 +70,45 @@ def _leave_to_platform(postings: types_pb.Postings) -> None:
             leg.CopyFrom(types_pb.Posting(account=ledger.PLATFORM, minor_units=leg.minor_units, line=leg.line))
 
 
+# --- The wage of each hour
+
+
+def find_wage(state: MarketState, courier_id: str, at_us: int) -> int:
+    """Return the hourly wage that a courier had at a market time, in minor units; 0 if they were paid by the job."""
+
+    def find_past(past_wages: Iterable[PastWage]) -> PastWage | None:
+        return next((past for past in past_wages if at_us < timestamp_us(past.until_time)), None)
+
+    profile = state.profiles.get(courier_id) or Profile()
+    own_wage = get_own_wage(find_past(profile.past_wages) or profile)
+    if own_wage is not None:
+        return own_wage
+    return (find_past(state.past_wages) or state.policy.employment).hourly_wage
+
+
+def price_shift(state: MarketState, courier_id: str, start_s: int, end_s: int, breaks_s: int, wage: int) -> Shift:
+    """Return a shift with its wages, without an id. Times are in Unix seconds.
+
+    ``wage`` is that of the first day, in minor units. The time after midnight earns the wage of the next day: the
+    higher one of those at midnight and at the end of the shift.
+    """
+    shift = Shift(hourly_wage=wage)
+    shift.start_time.seconds = start_s
+    shift.end_time.seconds = end_s
+    shift.breaks.seconds = breaks_s
+    shift.worked.seconds = wages.compute_worked_s(shift)
+
+    next_day = to_local_day(start_s * SECOND, state.time_zone) + timedelta(days=1)
+    midnight_s = day_start_us(next_day, state.time_zone) // SECOND
+    next_day_wage = max(find_wage(state, courier_id, at_s * SECOND) for at_s in (midnight_s, end_s))
+    if end_s > midnight_s and next_day_wage not in (0, wage):
+        shift.next_day_wage = next_day_wage
+        shift.next_day_worked.seconds = shift.worked.seconds * (end_s - midnight_s) // (end_s - start_s)
+
+    shift.gross_minor_units = wages.compute_gross(shift)
+    return shift
+
+
 # --- Corrections
 
 
@@ -81,11 +124,11 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
     if call.shift_id and earlier_shift is None:
         raise NotFound("shift", str(call.shift_id))
 
-    wage = earlier_shift.hourly_wage if earlier_shift else state.next_hourly_wage(courier_id)
+    wage = _choose_wage(state, courier_id, timestamp_us(call.start_time), earlier_shift or Shift())
     if not wage:
         raise WrongState("PAID_BY_THE_JOB", "the courier is paid by the job: set an hourly wage first")
 
-    shift = wages.build_paid_shift(call.start_time.seconds, call.end_time.seconds, call.breaks.seconds, wage)
+    shift = price_shift(state, courier_id, call.start_time.seconds, call.end_time.seconds, call.breaks.seconds, wage)
     _check_times(state, shift, request)
 
     earlier_gross = earlier_shift.gross_minor_units if earlier_shift else 0
@@ -103,6 +146,14 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
     event = context.events[-1]
     event.operator_acted.intervention.shift.shift_id = call.shift_id or event.sequence
     return decision_id
+
+
+def _choose_wage(state: MarketState, courier_id: str, start_us: int, earlier_shift: Shift) -> int:
+    """Return the wage of a corrected shift: that of its day. If the courier had none then, take the nearest one."""
+    days = {to_local_day(at_us, state.time_zone) for at_us in (start_us, timestamp_us(earlier_shift.start_time))}
+    if len(days) == 1:
+        return earlier_shift.hourly_wage
+    return find_wage(state, courier_id, start_us) or earlier_shift.hourly_wage or state.next_hourly_wage(courier_id)
 
 
 def _check_times(state: MarketState, shift: Shift, request: commands.CorrectShift) -> None:

@@ -82,6 +82,8 @@ def check_erasable(state: MarketState, person_id: str) -> None:
     """Raise WrongState while a person is online, is under review, or has a job, series or open account."""
     if state.is_online(person_id):
         raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person_id)
+    if person_id in state.couriers and (job_ids := state.couriers[person_id].job_ids):
+        raise WrongState("LIVE_JOB", f"you keep the goods of job {job_ids[0]!r}: hand them in first", job_id=job_ids[0])
 
     # Ignore jobs that name the person as vendor. Clients choose the vendor, so they could block anybody's erasure.
     for job in state.jobs.values():

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dispatcher.core.errors import NotAllowed
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
+from dispatcher.core.times import timestamp
+from dispatcher.market.state.couriers import get_own_wage
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import people_service_pb2 as people_pb
@@ -51,6 +53,10 @@ def set_profile(state: MarketState, request: SetProfileRequest, context: Context
     for name in ("employment_status", "goods", "hourly_wage", "shares_phone"):
         if request.HasField(name):
             setattr(profile, name, getattr(request, name))
+
+    old_wage = get_own_wage(get_profile(state, request.person_id))
+    if old_wage != get_own_wage(profile):
+        profile.past_wages.add(hourly_wage=old_wage, until_time=timestamp(context.now_us))
 
     if request.vehicle.ByteSize():
         profile.vehicle.CopyFrom(request.vehicle)

@@ -12,7 +12,7 @@ import numpy as np
 from dispatcher.core.errors import NotFound
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market.engine.market import Market
 from dispatcher.market.people import devices as access
 from dispatcher.market.people import personal_data
@@ -296,10 +296,22 @@ def postponed_erasures(market: Market) -> Collection[str]:
     return market.state.postponed_erasures.keys()
 
 
+def hourly_couriers(market: Market) -> list[courier_pb.Courier]:
+    """Return the couriers whose present or last shift is paid by the hour."""
+    columns = market.state.columns
+    return [market.state.couriers[columns.ids[number]] for number in sorted(columns.hourly)]
+
+
 def couriers_on_break(market: Market) -> list[str]:
     """Return the ids of the couriers who are on a break."""
-    hourly_ids = (market.state.columns.ids[number] for number in sorted(market.state.columns.hourly))
-    return [courier_id for courier_id in hourly_ids if market.state.couriers[courier_id].HasField("break_start_time")]
+    return [courier.courier_id for courier in hourly_couriers(market) if courier.HasField("break_start_time")]
+
+
+def quiet_since_us(market: Market, courier_id: str, now_us: int) -> int:
+    """Return the last sign of work in a running shift by the hour if it is too old, or else 0. In market time."""
+    if not (market.state.is_online(courier_id) and market.state.is_hourly(courier_id)):
+        return 0
+    return courier_state.find_quiet_start_s(market.state.couriers[courier_id], now_us // SECOND) * SECOND
 
 
 def couriers_in_shift(market: Market) -> Ints:

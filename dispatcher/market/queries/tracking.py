@@ -112,13 +112,13 @@ class JobCouriers:
         self._legs: dict[int, tuple[Floats, list[int]]] = {}
 
     def track(self, job_ids: Iterable[str], now_us: int, *, as_planned: bool = False) -> dict[str, ShownCourier]:
-        """Return the courier of each job that a courier has accepted and not ended. Other jobs are left out.
+        """Return the courier of each job that a courier has accepted and not ended, unless that courier is offline.
 
         Operators set ``as_planned``. ETAs then start from the exact position, and include no delay for future jobs.
         """
         state = self._market().state
         requested_jobs = (state.jobs.get(job_id) for job_id in job_ids)
-        jobs = [job for job in requested_jobs if job is not None and job.state in lifecycle.HELD]
+        jobs = [job for job in requested_jobs if job and job.state in lifecycle.HELD and not job.kept.keeper]
         if not jobs:
             return {}
 

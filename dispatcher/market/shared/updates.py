@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import duration_us, occurred_time, occurred_us, timestamp, timestamp_us
+from dispatcher.core.times import SECOND, duration, duration_us, occurred_time, occurred_us, timestamp, timestamp_us
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.loads import compute_kept_us
 from dispatcher.market.job_model.stops import FIRST, close_stops, open_stops
 from dispatcher.market.shared import reservations
 from dispatcher.market.shared.queue_rules import start_return_time
 from dispatcher.market.state.changes import drop_change
-from dispatcher.market.state.couriers import PHASE_BY_STATE
+from dispatcher.market.state.couriers import PHASE_BY_STATE, note_work
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.demand import locate_pickup
 from dispatcher.market.state.market import MarketState
@@ -103,6 +104,8 @@ def end_job(
     """End a job and return it. Pass the event's ``body`` if a courier may have reported the step late."""
     job = get_job_for_update(state, job_id, event)
     job.state = end_state
+    if job.kept.keeper:
+        end_keeping(job, state.time_us)
     close_stops(job)
 
     if end_state == lifecycle.CANCELLED and job.HasField("queue_time"):
@@ -135,6 +138,11 @@ def end_job(
     state.setbacks.pop(job_id, None)
     state.ended.append((state.time_us, job_id))
     return job
+
+
+def end_keeping(job: job_pb.Job, at_us: int) -> None:
+    """Record that nobody keeps the goods of a job between two shifts any longer."""
+    job.kept.CopyFrom(job_pb.KeptGoods(earlier=duration(compute_kept_us(job, at_us))))
 
 
 def note_setback(
@@ -208,6 +216,9 @@ def move_courier(
 ) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
+    if courier.hourly_wage:
+        note_work(courier, at_us // SECOND)
+
     count_leg(state, event, courier, position, at_us)
     plans.drop_stops(courier, job.job_id, [stop.stop_id for stop in open_stops(job)])
     plans.update_etas(state, courier, position, leaves_us)
@@ -246,6 +257,8 @@ def remove_from_courier(
         count_leg_so_far(state, event, courier)
     else:
         count_leg(state, event, courier, at, at_us)
+        if courier.hourly_wage:
+            note_work(courier, at_us // SECOND)
 
     courier.job_ids.remove(job_id)
     plans.drop_stops(courier, job_id)
@@ -253,7 +266,7 @@ def remove_from_courier(
         start_return_time(courier, body, state.time_us)
     if at is not None and courier.job_ids:
         plans.update_etas(state, courier, at, at_us)
-    if not courier.job_ids:
+    if not courier.job_ids and courier.state != courier_pb.COURIER_STATE_OFFLINE:
         courier.free_time.CopyFrom(occurred_time(body, event.time))
         state.columns.set_free(state.courier_index[courier_id], courier)
     update_plan_columns(state, courier)

@@ -17,10 +17,12 @@ from dispatcher.market.state.positions import PositionDelta, decode_moved_number
 from dispatcher.market.state.rounds import vehicle_mask
 from dispatcher.money import floors
 from dispatcher.money.tariffs import BASIS_POINTS, div_round_half_up, saturate
+from dispatcher.money.terms import QUIET_S
 from dispatcher.policy.defaults import get_policy_time_zone
 from geo.units import E7, Bools, Floats, Ints, Point, round_to_grid_e7, to_e7, to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -47,7 +49,7 @@ class CourierColumns:
         available: 1 if free for an offer.
         en_route: 1 with jobs in progress and no open offer.
         has_offer: 1 with an open offer and no job in progress.
-        jobs: The number of jobs in progress.
+        jobs: The number of jobs in progress; 0 while offline.
         end_us, end_latitude, end_longitude: When and where (in degrees) the plan ends.
         home_latitude, home_longitude: The destination that the courier has set, in degrees, or NaN.
         online_us: The start of the shift.
@@ -150,7 +152,7 @@ class CourierColumns:
 
     def refresh(self, number: int, courier: courier_pb.Courier) -> None:
         """Update the columns that follow from the courier's state, jobs and offer."""
-        jobs = len(courier.job_ids)
+        jobs = 0 if courier.state == courier_pb.COURIER_STATE_OFFLINE else len(courier.job_ids)
         has_offer = bool(courier.offer_id)
         takes_offers = not courier.closing and not courier.HasField("break_start_time")
 
@@ -442,6 +444,32 @@ class Clock:
             at_pickup=duration(spent_us[AT_PICKUP]),
             with_job=duration(spent_us[WITH_JOB]),
         )
+
+
+# --- Shifts by the hour
+
+
+def get_own_wage(record: people_pb.Profile | people_pb.PastWage) -> int | None:
+    """Return the hourly wage of a record in minor units, or None if the policy decides."""
+    return record.hourly_wage if record.HasField("hourly_wage") else None
+
+
+def get_last_work_s(courier: courier_pb.Courier) -> int:
+    """Return the time of the last sign of work in a shift by the hour, in Unix seconds."""
+    return courier.timekeeping.work_time.seconds or courier.online_time.seconds
+
+
+def find_quiet_start_s(courier: courier_pb.Courier, at_s: int) -> int:
+    """Return the last sign of work in a shift by the hour if it is too old at a time, or else 0. In Unix seconds."""
+    last_s = get_last_work_s(courier)
+    return last_s if at_s - last_s >= QUIET_S else 0
+
+
+def note_work(courier: courier_pb.Courier, at_s: int) -> None:
+    """Record a sign of work in a shift by the hour, at a time in Unix seconds."""
+    if quiet_s := find_quiet_start_s(courier, at_s):
+        courier.timekeeping.quiet_since.seconds = quiet_s
+    courier.timekeeping.work_time.seconds = max(get_last_work_s(courier), at_s)
 
 
 # --- Admissions

@@ -6,7 +6,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.commands import RequestKey, compute_idempotency_key
 from dispatcher.core.ids import new_id
-from dispatcher.core.times import set_time
+from dispatcher.core.times import STEPS, set_time
 from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 
@@ -30,6 +30,13 @@ class Drafts:
         set_time(event.time, self.now_us)
         self.events.append(event)
         return event
+
+    def set_occurred(self, occurred: events_pb.Occurred) -> None:
+        """Give all steps that are drafted so far the time of a late report."""
+        for event in self.events:
+            body_name = event.WhichOneof("body")
+            if body_name in STEPS:
+                getattr(event, body_name).occurred.CopyFrom(occurred)
 
     def new_id(self, kind: str, event: events_pb.Event, index: int = 0) -> str:
         """Return the id of something that a drafted event creates. ``index`` counts things of the same ``kind``."""

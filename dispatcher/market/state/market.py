@@ -90,6 +90,8 @@ class MarketState:
     policy: policy_pb.Policy = field(default_factory=policy_pb.Policy)
     # Earlier policies whose terms or guarantees can still apply to a job, shift or pay period; the oldest first
     earlier_policies: list[policy_pb.Policy] = field(default_factory=list)
+    # The earlier hourly wages of the policy, the oldest first.
+    past_wages: list[people_pb.PastWage] = field(default_factory=list)
 
     # The travel-time table and the router. They do not come from the log.
     roads: Roads = field(default_factory=Roads)

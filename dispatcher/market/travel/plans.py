@@ -114,7 +114,7 @@ def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
 def find_overdue_stop(state: MarketState, courier: courier_pb.Courier, by_us: int) -> job_pb.PlanStop | None:
     """Return the next stop that needs a report, if the courier should have left it by ``by_us`` (market time)."""
     plan = courier.plan
-    if not plan:
+    if not plan or courier.state == courier_pb.COURIER_STATE_OFFLINE:
         return None
 
     # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.

@@ -11,13 +11,16 @@ from typing import Any
 from dispatcher.core.times import duration_us, occurred_us, timestamp_us
 from dispatcher.measures.recording import jobs
 from dispatcher.measures.recording.calendar import count_all_time, find_week
-from dispatcher.measures.recording.steps import catch_up_courier, end_idle_period, end_shift, settle, settle_time
+from dispatcher.measures.recording.steps import catch_up_courier, end_shift, set_break, settle, settle_time
 from dispatcher.measures.records.couriers import WAITING, CourierRecord, Totals
+from dispatcher.measures.records.distance_tracker import BUSY
 from dispatcher.measures.records.policy_parameters import extract_policy_parameters
 from dispatcher.measures.records.records import AreaLookup, Records
 from dispatcher.measures.records.window import Window
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+
+Correction = transparency_pb.Intervention | events_pb.ShiftRevised
 
 # --- Shifts, positions, zone queues and pay without a job
 
@@ -34,7 +37,7 @@ def record_courier_online(body: events_pb.CourierOnline, records: Records) -> No
         record_milestone(body, records)
 
     courier.vehicle = body.profile.vehicle_type
-    courier.phase = WAITING
+    courier.phase = courier.jobs.get(courier.lead, WAITING)  # goods can stay from the last shift
     courier.counted_us = now_us
     courier.idle_since_us = now_us
     courier.shift_start_us = now_us
@@ -47,15 +50,13 @@ def record_courier_online(body: events_pb.CourierOnline, records: Records) -> No
 
     records.online[courier_id] = now_us
     records.distances.begin_shift(number, body.latitude_e7, body.longitude_e7)
+    if courier.jobs:
+        records.distances.change(number, BUSY)
 
 
 def record_courier_break_set(body: events_pb.CourierBreakSet, records: Records) -> None:
     courier = catch_up_courier(records, body.courier_id)
-    end_idle_period(records, courier, records.now_us)
-
-    courier.on_break = body.on_break
-    courier.moved_us = records.now_us
-    courier.idle_since_us = records.now_us
+    set_break(records, courier, occurred_us(body, records.now_us), on_break=body.on_break)
 
 
 def record_courier_offline(body: events_pb.CourierOffline, records: Records) -> None:
@@ -70,6 +71,7 @@ def record_courier_offline(body: events_pb.CourierOffline, records: Records) -> 
         records.money.add_pay([("wages", -courier.accrued_wages)], courier)
     courier.spread_pay(amount - courier.accrued_wages, courier.at_shift_start)
 
+    courier.on_break = True  # goods that they keep can still be delivered or handed over
     courier.waged_us = 0
     courier.accrued_wages = 0
     courier.at_shift_start = courier.totals()
@@ -110,23 +112,27 @@ def record_pay_without_job(
 
 
 def record_operator_acted(body: events_pb.OperatorActed, records: Records) -> None:
-    """Record a correction of money, and the hours of a corrected shift. No correction removes time spent on jobs."""
+    """Record a correction of money or of a shift."""
     intervention = body.intervention
-    if not intervention.HasField("shift"):
+    if intervention.HasField("shift"):
+        record_shift_correction(intervention, records)
+    else:
         settle(records, body.postings)
-        return
 
-    courier = records.couriers.get(intervention.courier_id)
-    change = _compute_correction(intervention, records.window)
+
+def record_shift_correction(correction: Correction, records: Records) -> None:
+    """Record the hours and wages of a corrected shift. No correction removes time spent on jobs."""
+    courier = records.couriers.get(correction.courier_id)
+    change = _compute_correction(correction, records.window)
     records.money.add_pay([("wages", change.earned)], courier)
     if courier is None:
         return
-    if intervention.courier_id in records.online:
-        catch_up_courier(records, intervention.courier_id)
+    if correction.courier_id in records.online:
+        catch_up_courier(records, correction.courier_id)
 
     past_weeks = courier.at_week_start
     this_week = courier.this_week()
-    past_change = _compute_correction(intervention, Window(*records.window.clip(0, records.week_start_us)))
+    past_change = _compute_correction(correction, Window(*records.window.clip(0, records.week_start_us)))
     past_us = max(past_change.online_us, past_weeks.engaged_us - past_weeks.online_us)
     present_us = max(change.online_us - past_change.online_us, this_week.engaged_us - this_week.online_us)
 
@@ -135,10 +141,10 @@ def record_operator_acted(body: events_pb.OperatorActed, records: Records) -> No
     past_weeks.add(Totals(online_us=past_us, earned=past_change.earned))
 
 
-def _compute_correction(intervention: transparency_pb.Intervention, window: Window) -> Totals:
+def _compute_correction(correction: Correction, window: Window) -> Totals:
     """Return the time and the wages that the correction of a shift adds to a window. Breaks are spread evenly."""
     change = Totals()
-    for shift, sign in ((intervention.shift, 1), (intervention.earlier_shift, -1)):
+    for shift, sign in ((correction.shift, 1), (correction.earlier_shift, -1)):
         start_us = timestamp_us(shift.start_time)
         end_us = timestamp_us(shift.end_time)
         share = window.overlap_us(start_us, end_us) / max(end_us - start_us, 1)
@@ -232,6 +238,7 @@ RECORDING: dict[str, Callable[[Any, Records], None]] = {
     "job_completed": jobs.record_job_completed,
     "courier_online": record_courier_online,
     "courier_break_set": record_courier_break_set,
+    "shift_revised": record_shift_correction,
     "courier_offline": record_courier_offline,
     "queue_joined": record_queue_joined,
     "queue_left": record_queue_left,

@@ -90,6 +90,19 @@ def end_idle_period(records: Records, courier: CourierRecord, at_us: int) -> Non
             records.work.idle_periods.add(idle_us / SECOND)
 
 
+def set_break(records: Records, courier: CourierRecord, at_us: int, *, on_break: bool) -> None:
+    """Begin or end a break as of ``at_us``. Call ``count_time`` first."""
+    at_us = max(at_us, courier.moved_us)
+    end_idle_period(records, courier, at_us)
+
+    _revise_time(records, courier, at_us, sign=-1)
+    courier.on_break = on_break
+    _revise_time(records, courier, at_us, sign=1)
+
+    courier.moved_us = at_us
+    courier.idle_since_us = at_us
+
+
 def end_shift(records: Records, courier: CourierRecord, at_us: int) -> None:
     """End the courier's shift as of ``at_us``: later time is not online time. Call ``count_time`` first."""
     at_us = max(at_us, courier.moved_us)

@@ -148,7 +148,7 @@ def hand_over(
 @courier_app.command("end-shift")
 @for_couriers
 def end_shift(batch: Batch) -> None:
-    """End shifts. Jobs before their pickup return to the queue. With a job on board, the shift ends with the job."""
+    """End shifts. Jobs before their pickup return to the queue. Couriers keep goods, and finish a ride first."""
     batch.intervene(transparency_pb.INTERVENTION_KIND_END_SHIFT)
 
 

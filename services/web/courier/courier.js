@@ -28,8 +28,9 @@ import { $, attempting, button, el, icon, iconButton, showItems } from "/assets/
 import { capital, epoch, moment, shortTime, timestamp, vehicleName } from "/assets/shared/formats.js";
 import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
-import { moneyOf } from "/assets/shared/money.js";
+import { money, moneyOf } from "/assets/shared/money.js";
 import { isSilent, ring } from "/assets/shared/sound.js";
+import { isRide } from "/assets/shared/stops.js";
 import { hoursText } from "/assets/shared/timesheet.js";
 
 const { state, link } = shift;
@@ -57,29 +58,45 @@ async function goOnline() {
   const last = state.work.courier?.profile;
   const position = await device.locate();
   await shift.sync(); // the end of the last shift may still wait
-  await act("GoOnline", {
-    online: { profile: { vehicleType, skills: last?.skills }, position, clientTime: timestamp(Date.now() / 1000) },
-  });
+  const online = { profile: { vehicleType, skills: last?.skills }, position };
+  if (link.isAway && shift.isHourly())
+    await shift.tap("GoOnline", (occurredTime) => ({ online: { ...online, occurredTime } }), gettext("Go online"));
+  else await act("GoOnline", { online: { ...online, clientTime: timestamp(Date.now() / 1000) } });
   // They are about the last shift.
   for (const { text } of state.notices.filter(({ tone }) => tone === "warn")) await shift.dismiss(text);
 }
 
-const goOffline = () => shift.report("GoOffline", {});
-const goOfflineWithJobs = () =>
+/** @param {api.GoodsKeeper} [goodsKeeper] */
+const goOffline = (goodsKeeper) =>
+  shift.tap("GoOffline", (occurredTime) => ({ offline: { occurredTime, goodsKeeper } }), gettext("Go offline"));
+const canKeepGoods = () => shift.jobsAboard().length > 0 && !shift.jobsAboard().some(isRide);
+
+function goOfflineWithJobs() {
+  const choices = [
+    !shift.isClosing() && ["", gettext("I finish these jobs first")],
+    ["GOODS_KEEPER_COURIER", gettext("I keep them until my next shift")],
+    ["GOODS_KEEPER_DEPOT", gettext("I leave them at the depot")],
+  ].filter(Boolean);
+  const option = ([value, text], index) =>
+    el("label", { class: "option" }, el("input", { type: "radio", name: "keeper", value, checked: !index }), text);
+  const legend = el("legend", {}, gettext("What happens to the goods aboard?"));
+  const keeper = canKeepGoods() ? el("fieldset", { class: "stack" }, legend, ...choices.map(option)) : null;
   confirmAction(
     gettext("Go offline"),
     shift.isHourly()
-      ? gettext("You hand back the jobs that you have not picked up, and finish the others.")
+      ? gettext("You hand back the jobs that you have not picked up.")
       : gettext(
-          "Jobs that you have not picked up go to other couriers, and count as given up. You finish the others, and get no more offers.",
+          "Jobs that you have not picked up go to other couriers, and count as given up. You get no more offers.",
         ),
-    goOffline,
+    () => goOffline(keeper?.form.keeper.value || undefined),
+    keeper,
   );
+}
 
 const setBreak = (onBreak) =>
   attempting(problem, async () => {
-    await shift.sync(); // reports and positions from before the break
-    await act("SetBreak", { onBreak });
+    const label = onBreak ? gettext("Take a break") : gettext("End the break");
+    await shift.tap("SetBreak", (occurredTime) => ({ onBreak, occurredTime }), label);
     scrollTo(0, 0);
   });
 
@@ -87,17 +104,25 @@ const breakCard = () =>
   el(
     "section",
     { class: "card stack" },
-    el(
-      "h2",
-      { class: "address" },
-      gettext("On a break since {time}", { time: moment(epoch(state.work.courier.breakStartTime), false) }),
-    ),
+    el("h2", { class: "address" }, gettext("On a break since {time}", { time: moment(shift.breakStart(), false) })),
     el("p", {}, gettext("The break is not paid. You keep your jobs, and the page does not send your position.")),
   );
 
 function todayText() {
   if (shift.isHourly()) return `${hoursText(shift.workedToday())} h`;
   return state.earnings ? moneyOf(state.earnings) : "–";
+}
+
+/** Return the sentences about what the courier still has after a shift: goods and cash. */
+function leftovers() {
+  const jobs = shift
+    .jobsAboard()
+    .map(({ number }) => `#${number}`)
+    .join(", ");
+  return [
+    jobs && gettext("Still open: {jobs}. Take the goods along when you go online, or call an operator.", { jobs }),
+    state.cash > 0 && gettext("Cash to hand in: {amount}", { amount: money(state.cash, state.policy.currency) }),
+  ].filter(Boolean);
 }
 
 function startCard() {
@@ -118,6 +143,7 @@ function startCard() {
     "section",
     { class: "card stack" },
     el("h2", { class: "address" }, gettext("You are offline")),
+    ...leftovers().map((text) => el("p", { class: "notice info" }, text)),
     el("p", {}, gettext("Go online to get jobs. The page sends your position only while you are online.")),
     el(
       "fieldset",
@@ -131,7 +157,7 @@ function startCard() {
 
 /** Say which place the courier has in the queue of a zone, or how they get it back. */
 function queueText() {
-  const { queue, keptPlace } = state.work.courier;
+  const { queue, keptPlace } = state.work.courier ?? {};
   if (keptPlace && keptPlace.zone !== queue?.zone && epoch(keptPlace.returnByTime) > shift.now())
     return gettext("Be back at {zone} by {time} to keep your place in the queue.", {
       zone: keptPlace.zone,
@@ -239,6 +265,12 @@ function drawAlerts(isOnline) {
         : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
     isOnline && isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
     isOnline && shift.isClosing() && warning(gettext("Your shift ends with your last job.")),
+    state.work.quietSince &&
+      warning(
+        gettext("No sign of work since {time}. If your shift is over, go offline.", {
+          time: shortTime(state.work.quietSince),
+        }),
+      ),
     ...older,
   );
   const count = outbox.entries.filter(({ method }) => method).length;
@@ -253,14 +285,16 @@ function drawAlerts(isOnline) {
 
 /** Draw the next visit and the later ones, and return the next one. */
 function drawRoute(isOnline, hasQuestion) {
-  const visits = visitsOf(shift.openStops());
+  const visits = visitsOf(isOnline ? shift.openStops() : []);
   const stops = visits.flat();
   /** @param {shift.RouteStop[]} visit */
   const canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
   const next = visits.find((visit) => visit.some(({ key }) => key === chosenStop) && canBeNext(visit)) ?? visits[0];
   const later = visits.filter((visit) => visit !== next || shift.isOnBreak());
-  const idle = isOnline ? ["waiting", queueText(), waitingCard] : ["start", state.policy.vehicles, startCard];
-  const missed = shift.missed().map((stop) => [stop.key, stop, () => missedCard(stop)]);
+  const idle = isOnline
+    ? ["waiting", queueText(), waitingCard]
+    : ["start", [state.policy.vehicles, leftovers()], startCard];
+  const missed = (isOnline ? shift.missed() : []).map((stop) => [stop.key, stop, () => missedCard(stop)]);
   if (shift.isOnBreak()) show("now", ["break", null, breakCard]);
   else show("now", next ? ["stop", next, () => visitCard(next)] : !hasQuestion && !missed.length && idle, ...missed);
   const choose = (visit) =>
@@ -295,8 +329,8 @@ function controls(question, next, isOnline) {
       () => visitControls(next, problem),
     ];
   if (question && question.id !== askedEnRoute) return [question.id, () => answers(question.subject, problem)];
-  if (isOnline)
-    return ["online", () => button(gettext("Go offline"), attempting(problem, goOffline), { class: "large" })];
+  const leave = () => (canKeepGoods() ? goOfflineWithJobs() : goOffline());
+  if (isOnline) return ["online", () => button(gettext("Go offline"), attempting(problem, leave), { class: "large" })];
   return ["offline", () => button(gettext("Go online"), attempting(problem, goOnline), { class: "large primary" })];
 }
 
@@ -353,9 +387,9 @@ function draw() {
   show("controls", ["controls", ...controls(question, next, isOnline)]);
   show(
     "leave",
-    isAtWork && state.work.courier.hourlyWage && ["break", null, () => button(gettext("Take a break"), setBreak(true))],
+    isAtWork && shift.isHourly() && ["break", null, () => button(gettext("Take a break"), setBreak(true))],
     (next || shift.isOnBreak()) &&
-      !shift.isClosing() && ["leave", null, () => button(gettext("Go offline"), goOfflineWithJobs)],
+      (!shift.isClosing() || canKeepGoods()) && ["leave", null, () => button(gettext("Go offline"), goOfflineWithJobs)],
   );
   show("earnings", ["link", [todayText(), link.isAway], earningsLink]);
   $("earnings").hidden = $("main").hidden = false;

@@ -23,7 +23,7 @@ const STATE = "state";
  *
  * `isSent`: the server has carried it out. It stays until the page has read the resulting state, and its request id
  * makes a repetition harmless. `hasWrongCode`: it waits for the right code, and holds up the later entries about its
- * `jobId`.
+ * `jobId`. `tapTime`: when the courier began or ended a shift or a break, in seconds by the server's clock.
  */
 export let entries = [];
 /**
@@ -194,6 +194,7 @@ async function deliver(entry) {
     }
     await remove([entry]);
   } else {
+    if (entry.method === "GoOnline") entry.request.online.clientTime = timestamp(Date.now() / 1000);
     if (entry.method.includes("/"))
       await ask(/** @type {api.Method} */ (entry.method), entry.request, AbortSignal.timeout(CALL_MS));
     else await call(/** @type {api.MethodOf<"CourierService">} */ (entry.method), entry.request);
@@ -227,7 +228,7 @@ async function attempt(entry, refused, hasFailed = stuck.has(entry)) {
     }
     stuck.delete(entry);
     entry.hasWrongCode = reason === "WRONG_CODE";
-    if (entry.jobId) await refused(entry, problem);
+    if (entry.label) await refused(entry, problem);
     await (entry.hasWrongCode ? keep(entry) : remove([entry]));
   }
 }
@@ -237,8 +238,10 @@ function isHeld(entry) {
   if (entry.hasWrongCode || sending.has(entry) || stuck.get(entry)?.retryTime > performance.now()) return true;
   const earlier = entries.filter(({ key, isSent }) => key < entry.key && !isSent);
   if (entry.positions) return earlier.some(({ positions }) => positions);
-  // The end of the shift would take a job from the courier whose pickup the server does not know yet.
-  return earlier.some(({ jobId }) => jobId && (jobId === entry.jobId || entry.method === "GoOffline"));
+  // Taps keep their order. The end of the shift would take a job whose pickup the server does not know yet.
+  const waitsFor = ({ jobId, tapTime }) =>
+    jobId ? jobId === entry.jobId || entry.method === "GoOffline" : tapTime && entry.tapTime;
+  return earlier.some(waitsFor);
 }
 
 /**

@@ -1,8 +1,9 @@
 // The courier's work as the page shows it: the server's last state, the reports that wait on top of it, and notices.
 // GetCourier is the one source of that state. The stream says when to call it again, and brings the notices.
 import * as outbox from "/assets/courier/outbox.js";
+import { cashHeld } from "/assets/shared/accounts.js";
 import { ask, loadMarket, marketInAddress, RETRY_MS, showConnection, stream } from "/assets/shared/calls.js";
-import { epoch, localDate, seconds, useTimeZone } from "/assets/shared/formats.js";
+import { epoch, localDate, seconds, timestamp, useTimeZone } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, minorUnits } from "/assets/shared/money.js";
 import { jobNumber, loadNumbers } from "/assets/shared/names.js";
@@ -50,6 +51,8 @@ export const state = {
   work: null,
   policy: null,
   earnings: null,
+  /** The cash that the courier holds after a shift, in minor units. */
+  cash: 0,
   /** @type {api.GetRunResponse[]} The runs of today and of tomorrow, if the courier has reserved jobs. */
   runs: [],
   /** @type {Ride[]} The rides whose rider is in the car, and those that have just ended. */
@@ -86,17 +89,45 @@ export async function load(id, redraw) {
 
 /** Remove the jobs and notices from the phone. Reports stay, and leave when their courier signs in again. */
 export function forget() {
-  Object.assign(state, { work: null, earnings: null, runs: [], rides: [], notices: [] });
+  Object.assign(state, { work: null, earnings: null, cash: 0, runs: [], rides: [], notices: [] });
   return outbox.saveState(state);
 }
 
 // --- the state with the waiting reports
 
 export const isOnShift = () => (state.work?.courier?.state ?? "COURIER_STATE_OFFLINE") !== "COURIER_STATE_OFFLINE";
-export const isOnBreak = () => Boolean(state.work?.courier?.breakStartTime);
-export const isClosing = () =>
-  Boolean(state.work?.courier?.closing) || outbox.entries.some(({ method }) => method === "GoOffline");
-export const isOnline = () => isOnShift() && (!isClosing() || openStops().length > 0);
+
+/**
+ * Return the shift as the waiting taps leave it. `isEnding`: it ends with the last job. `paidS`: the paid time before
+ * `paidSince`, which is 0 while no time is paid. `breakStart`: 0 without a break. Times are in seconds.
+ */
+function withTaps() {
+  const { closing, onlineTime, breakStartTime, breaks } = state.work?.courier ?? {};
+  const shift = { isOn: isOnShift(), isEnding: Boolean(closing), breakStart: 0, paidSince: 0, paidS: 0 };
+  const pay = (time, goesOn) => {
+    shift.paidS += time - (shift.paidSince || time);
+    shift.paidSince = goesOn ? time : 0;
+  };
+  if (shift.isOn) Object.assign(shift, { paidSince: epoch(onlineTime), paidS: -seconds(breaks) });
+  if (breakStartTime) {
+    shift.breakStart = epoch(breakStartTime);
+    pay(shift.breakStart, false);
+  }
+  for (const { method, request, tapTime } of outbox.entries.filter(({ tapTime }) => tapTime)) {
+    shift.isEnding = method === "GoOffline" || (shift.isEnding && method === "SetBreak");
+    if (method === "GoOffline" && jobsAboard().some((job) => isRide(job) || !request.offline.goodsKeeper)) continue;
+    shift.isOn = method !== "GoOffline";
+    shift.breakStart = request.onBreak ? tapTime : 0;
+    pay(tapTime, shift.isOn && !request.onBreak);
+  }
+  return shift;
+}
+
+const hasLeft = () => outbox.entries.some(({ method }) => method === "GoOffline");
+export const breakStart = () => withTaps().breakStart;
+export const isOnBreak = () => breakStart() > 0;
+export const isClosing = () => withTaps().isEnding;
+export const isOnline = () => withTaps().isOn && (!isClosing() || jobsAboard().length > 0);
 
 /**
  * Add an expense that waits on the phone to a job. A rider who pays in the car refunds it there.
@@ -155,6 +186,7 @@ export const usesMeter = ({ kind, fare }) =>
   fare.lines.some((line) => line.kind === "PRICE_LINE_KIND_BASE");
 
 const openJobs = () => (state.work?.jobs ?? []).map(withReports).filter(({ hasEnded }) => !hasEnded);
+export const jobsAboard = () => openJobs().filter((job) => job.state === "JOB_STATE_PICKED_UP");
 /**
  * @param {api.Job} job
  * @param {api.JobStop} stop
@@ -175,7 +207,7 @@ export function openStops() {
     open.filter((stop) => stop.jobId === jobId && stop.stopId === stopId),
   );
   // At the end of a shift, the jobs that are not picked up return to the queue.
-  const returned = isClosing() ? stops.filter(({ purpose }) => purpose === PICKUP).map(({ jobId }) => jobId) : [];
+  const returned = hasLeft() ? stops.filter(({ purpose }) => purpose === PICKUP).map(({ jobId }) => jobId) : [];
   return stops.filter(({ jobId }) => !returned.includes(jobId));
 }
 
@@ -292,10 +324,10 @@ function noteCancelled(job) {
  * @param {api.GetCourierResponse} work
  */
 function showLosses(work, sent) {
-  const hasLeft = sent.some(({ method }) => method === "GoOffline");
+  const hasSentEnd = sent.some(({ method }) => method === "GoOffline");
   for (const { jobId, number } of state.work?.jobs ?? []) {
     if (
-      hasLeft ||
+      hasSentEnd ||
       work.meetings?.some((meeting) => meeting.jobId === jobId) ||
       work.jobs?.some((job) => job.jobId === jobId) ||
       sent.some((entry) => entry.jobId === jobId && entry.effect === "ends job")
@@ -307,8 +339,8 @@ function showLosses(work, sent) {
     notify(gettext("Your shift has ended. Go online to get jobs again."), "warn");
 }
 
-function showRefusal({ hasWrongCode, label }, problem) {
-  if (hasWrongCode) return;
+function showRefusal({ hasWrongCode, label, method }, problem) {
+  if (hasWrongCode || method === "GoOffline") return; // the shift has ended or is ending, as the courier wants
   notify(
     gettext("The server refused your report “{report}”: {reason}. If you did this work, call an operator.", {
       report: label,
@@ -340,6 +372,10 @@ async function readEarnings() {
     const { rows = [] } = await ask("PayService/GetTimesheet", { courierId });
     state.workedS = workedSeconds(rows.filter(({ shift }) => localDate(epoch(shift.startTime)) === date));
   }
+  if (!isOnShift()) {
+    const { account } = await ask("PayService/GetAccount", { personId: courierId, startTime: timestamp(now()) });
+    state.cash = Number(cashHeld(account));
+  }
   earningsAfter = after;
   changed();
 }
@@ -360,9 +396,8 @@ async function readRuns() {
 
 /** Return the paid seconds of the running shift and of the others that began today. */
 export function workedToday() {
-  const { onlineTime, breakStartTime, breaks } = state.work.courier;
-  const running = (breakStartTime ? epoch(breakStartTime) : now()) - epoch(onlineTime) - seconds(breaks);
-  return (state.workedS ?? 0) + (isOnShift() ? Math.max(running, 0) : 0);
+  const { paidS, paidSince } = withTaps();
+  return (state.workedS ?? 0) + Math.max(paidS + now() - (paidSince || now()), 0);
 }
 
 let policyDate = "";
@@ -458,6 +493,16 @@ export async function report(method, request, about) {
   sync();
   await outbox.saveState(state);
 }
+
+/**
+ * Keep a tap for a shift or a break like a report. ``build(occurredTime)``: returns its request.
+ * @template {"GoOnline" | "SetBreak" | "GoOffline"} M
+ * @param {M} method
+ * @param {(occurredTime: string) => outbox.Request<M>} build
+ * @param {string} label
+ */
+export const tap = (method, build, label) =>
+  report(method, build(timestamp(Date.now() / 1000)), { tapTime: now(), label });
 
 export function stepAside() {
   link.isElsewhere = true;

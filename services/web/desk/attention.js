@@ -27,6 +27,8 @@ const KINDS = {
   proposal: [gettext("proposed"), "job", "warn"],
   late_job: [gettext("late"), "job", "bad"],
   long_wait: [gettext("long wait"), "job", "warn"],
+  goods_kept: [gettext("goods wait"), "job", "warn"],
+  shift_to_check: [gettext("shift to check"), "courier", "warn"],
   router_down: [gettext("router down or slow"), "", "warn"],
   review_due: [gettext("review due"), "review", "warn"],
   postponed_erasure: [gettext("erasure that waits"), "account", "warn"],

@@ -21,7 +21,7 @@ export function wagesSection({ month, wages = [] }, reload) {
         "div",
         { class: "month-name" },
         button(nameOf(wage), () => openTimesheet(wage, month, reload), { class: "plain small" }),
-        wage.shiftsToCheck && badge(gettext("check long shifts"), "warn"),
+        wage.shiftsToCheck && badge(gettext("check shifts"), "warn"),
       ),
       [hoursText(seconds(wage.worked)), "number"],
       [amountText(wage.grossMinorUnits), "number sum"],
@@ -38,7 +38,9 @@ export function wagesSection({ month, wages = [] }, reload) {
 /** Show a courier's timesheet. ``month``: empty for the present one. ``changed()``: runs after a correction. */
 export function openTimesheet(person, month = "", changed = () => {}) {
   const [body, error] = [el("div", { class: "stack" }), errorLine()];
-  const correct = (shift) => () => openCorrection(person.personId, shift, () => Promise.all([load(), changed()]));
+  // The form proposes what the courier's phone has reported.
+  const correct = (shift) => () =>
+    openCorrection(person.personId, { ...shift, ...shift.claim }, () => Promise.all([load(), changed()]));
   const load = attempting(error, async () => {
     const sheet = await ask("PayService/GetTimesheet", { courierId: person.personId, month });
     body.replaceChildren(

@@ -181,6 +181,10 @@ const JOB_STATES = {
   FAILED: [gettext("failed"), "bad"],
   QUOTED: [gettext("quoted"), ""],
 };
+const KEEPERS = {
+  GOODS_KEEPER_COURIER: [gettext("waits for the next shift"), "warn"],
+  GOODS_KEEPER_DEPOT: [gettext("at the depot"), "warn"],
+};
 const OUTCOMES = {
   JOB_OUTCOME_RETURNED: [gettext("goods returned"), "warn"],
   JOB_OUTCOME_TAKEN_BACK: [gettext("delivery taken back"), "warn"],
@@ -191,7 +195,8 @@ const OUTCOMES = {
  * @param {api.Job} job
  * @returns {[text: string, tone: string]}
  */
-export const jobState = ({ state, outcome }) => OUTCOMES[outcome] ?? JOB_STATES[state.replace("JOB_STATE_", "")];
+export const jobState = ({ state, outcome, kept }) =>
+  OUTCOMES[outcome] ?? KEEPERS[kept?.keeper] ?? JOB_STATES[state.replace("JOB_STATE_", "")];
 
 /**
  * Say what links a delivery that was taken back and its new job. Other jobs have no such sentence.

@@ -13,7 +13,21 @@ export function hoursText(worked) {
 /** @param {api.TimesheetRow[]} rows */
 export const workedSeconds = (rows) => rows.reduce((all, { shift }) => all + seconds(shift.worked), 0);
 
-/** @param {api.Shift} shift */
+/**
+ * Return the sentences that say why a shift may be wrong.
+ * @param {api.Shift} shift
+ */
+const doubts = ({ quietSince, claim }) =>
+  [
+    quietSince && gettext("No sign of work for hours after {time}.", { time: shortTime(quietSince) }),
+    claim &&
+      gettext("By late reports of the phone: {times}, with {breaks} of breaks.", {
+        times: shiftTimes(claim),
+        breaks: minutes(seconds(claim.breaks)),
+      }),
+  ].filter(Boolean);
+
+/** @param {api.ShiftClaim} shift */
 export function shiftTimes({ startTime, endTime }) {
   const isOneDay = localDate(epoch(startTime)) === localDate(epoch(endTime));
   return `${shortTime(startTime)} – ${isOneDay ? moment(epoch(endTime), false) : shortTime(endTime)}`;
@@ -27,10 +41,17 @@ export function timesheet({ rows = [], gross }, control) {
   /** @param {api.TimesheetRow} row */
   const item = (row) => {
     const { shift, reason } = row;
-    const arithmetic = gettext("{hours} h × {wage} = {amount}, after {breaks} of breaks", {
-      hours: hoursText(seconds(shift.worked)),
-      wage: money(shift.hourlyWage, currencyOf(gross)),
-      amount: money(shift.grossMinorUnits, currencyOf(gross)),
+    const currency = currencyOf(gross);
+    const product = (worked, wage) =>
+      `${gettext("{hours} h", { hours: hoursText(worked) })} × ${money(wage, currency)}`;
+    const nextDayS = seconds(shift.nextDayWorked);
+    const products = [
+      product(seconds(shift.worked) - nextDayS, shift.hourlyWage),
+      nextDayS && product(nextDayS, shift.nextDayWage),
+    ];
+    const arithmetic = gettext("{products} = {amount}, after {breaks} of breaks", {
+      products: products.filter(Boolean).join(" + "),
+      amount: money(shift.grossMinorUnits, currency),
       breaks: minutes(seconds(shift.breaks)),
     });
     const text = el(
@@ -38,8 +59,9 @@ export function timesheet({ rows = [], gross }, control) {
       {},
       el("strong", {}, shiftTimes(shift)),
       " ",
-      shift.needsCheck && badge(gettext("very long: check the end"), "warn"),
+      shift.needsCheck && badge(gettext("to be checked"), "warn"),
       el("div", { class: "quiet" }, arithmetic),
+      ...doubts(shift).map((doubt) => el("div", {}, doubt)),
       reason && el("div", {}, badge(gettext("corrected"), "info"), " ", el("q", {}, reason)),
     );
     return el("li", {}, text, control(row));

@@ -73,8 +73,9 @@ const readiness = ({ expectedReadyTime }) =>
   expectedReadyTime &&
   gettext("Your order is expected to be ready at about {time}", { time: shortTime(expectedReadyTime) });
 
-/** Return what a job without a courier waits for, if that is its tour or its goods. */
+/** Return what a job without a courier at work waits for, if that is its tour or its goods. */
 function waitingHeadline(job) {
+  if (job.isKept) return gettext("Your order waits for the next tour");
   if (REACHED[stateOf(job)] !== 1) return undefined;
   if (job.promiseTime) return gettext("Your parcel arrives by {time}", { time: shortTime(job.promiseTime) });
   return readiness(job);

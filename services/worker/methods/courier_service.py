@@ -12,7 +12,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import to_local_day
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.explain import sentences
 from dispatcher.explain.alerts import Alert
 from dispatcher.explain.narrator import Narrator
@@ -275,8 +275,10 @@ class CourierService:
 
             courier = self._runtime.positions.courier_view(courier_id)
             offer = queries.offers(market).get(courier.offer_id)
+            quiet_us = queries.quiet_since_us(market, courier_id, self._runtime.clock.now())
             return courier_pb.GetCourierResponse(
                 courier=courier,
+                quiet_since=timestamp(quiet_us) if quiet_us else None,
                 offer=copy_offer_for_courier(offer) if offer is not None else None,
                 jobs=[queries.job(market, job_id) for job_id in courier.job_ids],
                 live_position=self._runtime.positions.get_live_position(courier_id),

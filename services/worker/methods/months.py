@@ -170,6 +170,7 @@ def _to_line(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.MonthLine
 
 CSV_PAGE_SIZE = 1_000
 _WAGE_COLUMNS = ("hours", "gross_wages", "shifts_to_check")
+_SHIFT_COLUMNS = ("start", "end", "break_hours")
 # Spreadsheets run a cell as a formula if it begins with one of these (OWASP, "CSV injection").
 _FORMULA_PREFIXES = ("=", "+", "-", "@")
 
@@ -219,11 +220,15 @@ def _format_csv(
     def format_amount(minor_units: int) -> str:
         return f"{Decimal(minor_units).scaleb(-digits):f}".replace(".", point)
 
+    def format_hours(length: Duration) -> str:
+        return f"{length.seconds / 3600:.4f}".replace(".", point)
+
     if request.by_job:
         detail_columns = ["date", "job_number", "reference", "job_id", "entry"]
     else:
         detail_columns = ["since", "jobs", "settled_on"]
     trip_columns = [*LOAD_FIELDS, "distance_metres"] if request.by_job else []
+    shift_columns = _SHIFT_COLUMNS if request.by_job else ()
     if not request.page_token:
         file.write("\N{BYTE ORDER MARK}")  # without it, Excel does not read UTF-8
         writer.writerow(
@@ -238,11 +243,13 @@ def _format_csv(
                 *AMOUNTS,
                 *_WAGE_COLUMNS,
                 *trip_columns,
+                *shift_columns,
             )
         )
 
     no_wages = [""] * len(_WAGE_COLUMNS)
     no_trip = [""] * len(trip_columns)
+    no_shift = [""] * len(shift_columns)
     for record in records:
         person = (
             value_name(types_pb.Account, record.account),
@@ -254,7 +261,8 @@ def _format_csv(
         trip: Sequence[object] = no_trip
         if isinstance(record, months_pb.MonthLine) and record.HasField("load"):
             trip = [*to_amounts(record.load), record.distance_metres]
-        writer.writerow((month, *person, *details, record.settle_sequence or "", currency, *amounts, *no_wages, *trip))
+        settlement = record.settle_sequence or ""
+        writer.writerow((month, *person, *details, settlement, currency, *amounts, *no_wages, *trip, *no_shift))
 
     # A row of wages has a date. Its other details, its settlement and its amounts are empty.
     other_details = [""] * (len(detail_columns) - 1)
@@ -263,9 +271,13 @@ def _format_csv(
     for first_shift, total in wages:
         person = "wages", _escape_cell(total.person_id), _escape_cell(total.display_name)
         details = [first_shift.start_time.ToDatetime(zone).date(), *other_details]
-        hours = f"{total.worked.seconds / 3600:.4f}".replace(".", point)
-        wage_cells = (hours, format_amount(total.gross_minor_units), total.shifts_to_check)
-        writer.writerow((month, *person, *details, no_settlement, currency, *no_amounts, *wage_cells, *no_trip))
+        cells = [format_hours(total.worked), format_amount(total.gross_minor_units), total.shifts_to_check, *no_trip]
+        if request.by_job:
+            cells += [
+                f"{time.ToDatetime(zone):%Y-%m-%d %H:%M:%S}" for time in (first_shift.start_time, first_shift.end_time)
+            ]
+            cells.append(format_hours(first_shift.breaks))
+        writer.writerow((month, *person, *details, no_settlement, currency, *no_amounts, *cells))
 
     return file.getvalue()
 

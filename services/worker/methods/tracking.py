@@ -132,6 +132,10 @@ class Tracker:
             return tracking
 
         tracking.dropoff_code = queries.stop_code(market, job, stop)
+        if job.kept.keeper:
+            tracking.is_kept = True
+            return tracking
+
         if job.kind == types_pb.JOB_KIND_DELIVERY and job.state != lifecycle.PICKED_UP and ready_us(job) > now_us:
             tracking.expected_ready_time.CopyFrom(round_to_minute(timestamp(ready_us(job))))
         if job.goods == PARCEL and timestamp_us(job.promise_time) > now_us:

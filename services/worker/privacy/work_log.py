@@ -45,7 +45,8 @@ BODY_FIELDS: Fields = {
     "courier_online": _fields(
         "courier_id", "latitude_e7", "longitude_e7", "hourly_wage", profile=_fields("vehicle_type", "speed_mps")
     ),
-    "courier_break_set": _fields("courier_id", "on_break"),
+    "courier_break_set": _fields("courier_id", "on_break", occurred=OCCURRED),
+    "shift_revised": _fields("courier_id", "shift", "earlier_shift") | PAYMENT,
     "courier_offline": _fields("courier_id", "shift", occurred=OCCURRED) | PAYMENT,
     "queue_joined": _fields("courier_id"),
     "queue_left": _fields("courier_id"),

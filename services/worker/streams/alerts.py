@@ -12,6 +12,7 @@ from dispatcher.explain.alerts import Alert
 from dispatcher.market.couriers.decide import SILENT_PHONE
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.events_pb2 import CourierOffline
 from services.worker.host.applied_event import AppliedEvent
 
 # The alerts of events that need no answer; None for no alert. A notice of any other event gets Alert.MESSAGE.
@@ -50,7 +51,7 @@ def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict
                 alerts[Alert.CONFIRMATION] = timestamp_us(message.confirmation_request.confirm_by_time)
             case "change" if message.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
                 alerts[Alert.CHANGE_REQUEST] = timestamp_us(message.change.expire_time)
-            case "notice" if applied.event.courier_offline.reason == SILENT_PHONE:
+            case "notice" if _is_unexpected(applied.event.courier_offline):
                 alerts[Alert.OFFLINE] = 0
             case "job" | "notice" if not _is_by_courier(applied):
                 default = Alert.MESSAGE if kind == "notice" else None
@@ -60,6 +61,11 @@ def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict
     if len(alerts) > 1:  # an operator's action comes with its notice, and should ring once
         alerts.pop(Alert.MESSAGE, None)
     return alerts
+
+
+def _is_unexpected(offline: CourierOffline) -> bool:
+    """Return whether a shift has probably ended without the courier's knowledge."""
+    return offline.reason == SILENT_PHONE or offline.shift.needs_check
 
 
 def _is_by_courier(applied: AppliedEvent) -> bool:

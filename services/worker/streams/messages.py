@@ -185,7 +185,8 @@ def _documents_expiring(body: events_pb.DocumentsExpiring, zone: tzinfo) -> Cour
 
 
 def _offline(body: events_pb.CourierOffline) -> CourierMessage:
-    return body.courier_id, Message(notice=courier_pb.Notice(text="You are offline now."))
+    decision_id = body.decision_id if body.shift.needs_check else ""
+    return body.courier_id, Message(notice=courier_pb.Notice(text="You are offline now.", decision_id=decision_id))
 
 
 # Events whose notice names a time. Their function also gets the market's time zone.

@@ -17,6 +17,7 @@ from dispatcher.explain.timeline.jobs import describe_reports
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.parameters import position_limit_us
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 from gig.v1.events_pb2 import StopReport, StopReported
 from services.runtime.steps import Steps
 from services.worker.dispatch.quarantine import Incident
@@ -44,6 +45,9 @@ STALE_POSITION = oversight_pb.ATTENTION_KIND_STALE_POSITION
 # The largest number of stale positions in the list. The metric counts all of them.
 MAX_STALE_POSITIONS = 1_000
 SENTENCES = {
+    oversight_pb.ATTENTION_KIND_GOODS_KEPT: (
+        "{jobs}: the shift of {courier} has ended with the goods. They go on with the next shift, or with a handover."
+    ),
     oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} could not deliver. Check where the goods go.",
     oversight_pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient, and decide.",
     oversight_pb.ATTENTION_KIND_HANDED_BACK: (
@@ -102,6 +106,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
         *_find_unconfirmed_jobs(sources.runtime.market),
         *_find_stuck_jobs(sources),
         *_find_lost_jobs(sources.runtime),
+        *_find_kept_goods(sources.runtime.market),
         *_find_setbacks(sources.runtime.market),
     ]
     yield from urgent_items
@@ -116,6 +121,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
     yield from find_long_waits(sources, listed_ids)
 
     yield from _find_reports(sources.runtime.market)
+    yield from _find_shifts_to_check(sources.runtime)
     yield from find_reviews_due(sources)
     yield from find_postponed_erasures(sources)
     yield from find_rate_warnings(sources.runtime)
@@ -182,6 +188,37 @@ def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionIt
             subject=lost.job_id,
             since=timestamp(lost.silent_since_us),
             sentence=queries.describe_lost_job(market, lost, now),
+        )
+
+
+def _find_kept_goods(market: Market) -> Iterator[oversight_pb.AttentionItem]:
+    for courier in queries.couriers(market).values():
+        if courier.state == COURIER_STATE_OFFLINE and courier.job_ids:
+            since_us = timestamp_us(queries.job(market, courier.job_ids[0]).kept.since)
+            kind = oversight_pb.ATTENTION_KIND_GOODS_KEPT
+            yield _build_jobs_item(market, kind, courier.job_ids[:], courier.courier_id, since_us)
+
+
+def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+    """Yield the shifts by the hour that go on without a sign of work, and each courier's last one if it is marked."""
+    market = runtime.market
+    for courier in queries.hourly_couriers(market):
+        last_shift = courier.timekeeping.last_shift
+        if since_us := queries.quiet_since_us(market, courier.courier_id, runtime.clock.now()):
+            advice = "{courier} is in a shift, but has shown no sign of work for hours. Call them, or end the shift."
+        elif last_shift.needs_check:
+            since_us = timestamp_us(last_shift.end_time)
+            advice = "The last shift of {courier} may be wrong. Open the timesheet, and correct or confirm it."
+        else:
+            continue
+
+        yield oversight_pb.AttentionItem(
+            id=market.derive_id("shift to check", courier.courier_id, str(since_us)),
+            kind=oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK,
+            subject=courier.courier_id,
+            courier_id=courier.courier_id,
+            since=timestamp(since_us),
+            sentence=advice.format(courier=Narrator(market).name_person(courier.courier_id, Role.COURIER)),
         )
 
 
@@ -361,7 +398,9 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_PROPOSAL: 5,
         oversight_pb.ATTENTION_KIND_LATE_JOB: 5,
         oversight_pb.ATTENTION_KIND_LONG_WAIT: 6,
+        oversight_pb.ATTENTION_KIND_GOODS_KEPT: 6,
         oversight_pb.ATTENTION_KIND_ROUTER_DOWN: 7,
+        oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK: 8,
         oversight_pb.ATTENTION_KIND_REVIEW_DUE: 8,
         oversight_pb.ATTENTION_KIND_CASH_DIFFERENCE: 4,
         oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,

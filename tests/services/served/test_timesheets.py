@@ -17,9 +17,10 @@ from dispatcher.core.commands import Command
 from dispatcher.market import queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.client import AsyncCourierClient, CallError
-from gig.v1.courier_service_pb2 import GoOnlineRequest, SetBreakRequest
+from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, SetBreakRequest
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.months_pb2 import CorrectShiftRequest, GetTimesheetRequest, Shift
+from gig.v1.oversight_service_pb2 import ListAttentionRequest
 from tests.services.served.coop import MONTHS, OLU, Coop
 from tests.sizes import costly
 from tests.support.kit import HERE, intervention, spec
@@ -91,6 +92,33 @@ async def test_a_silent_shift_lasts_twelve_real_hours_and_is_marked_until_correc
         await correct(here, shift.shift_id, shift.start_time.seconds, 2 * HOUR, HOUR)
         (wages,) = (await here.olu.month("2027-10")).wages
         assert (wages.gross_minor_units, wages.shifts_to_check) == (1399, 0)
+
+
+async def test_the_desk_lists_a_quiet_shift_until_it_is_confirmed_and_the_file_has_its_times(coop) -> None:
+    async def list_problems() -> list[str]:
+        response = await here.olu.call(ListAttentionRequest(kind="ATTENTION_KIND_SHIFT_TO_CHECK"))
+        return [item.sentence for item in response.items]
+
+    async with coop(WAGE) as here:
+        await here.go_to("2027-11", 8 * HOUR)
+        await here.do(ONLINE)
+        await here.market.pass_(HOUR)
+        await here.do(Command(SetBreakRequest(courier_id="bo", on_break=True)))
+        await here.market.pass_(HOUR)
+        assert await list_problems() == []
+        await here.market.pass_(HOUR)
+        assert "no sign of work" in "".join(await list_problems())
+
+        await here.do(Command(SetBreakRequest(courier_id="bo", on_break=False)))
+        await here.do(Command(GoOfflineRequest(courier_id="bo")))
+        assert "correct or confirm" in "".join(await list_problems())
+        (row,) = csv.DictReader(io.StringIO((await here.olu.export_month("2027-11", by_job=True)).decode()))
+        cells = [row[name] for name in ("start", "end", "break_hours", "hours")]
+        assert cells == ["2027-11-01 08:00:00", "2027-11-01 11:00:00", "2.0000", "1.0000"]
+
+        (shift,) = await shifts(here)
+        await correct(here, shift.shift_id, shift.start_time.seconds, 3 * HOUR, 2 * HOUR)
+        assert await list_problems() == []
 
 
 async def test_a_wrong_correction_names_its_field(coop) -> None:

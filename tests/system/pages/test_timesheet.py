@@ -6,7 +6,7 @@ import asyncpg
 from playwright.async_api import Browser, expect
 
 from tests.support.browser import check_accessible
-from tests.system.pages.desk import POLICY, running_desk
+from tests.system.pages.desk import POLICY, job_row, running_desk
 from tests.system.pages.phone import phone_with
 
 
@@ -54,3 +54,43 @@ async def test_a_shift_with_a_break_is_corrected_and_contested(browser: Browser)
         await database.close()
         await bo.page.reload()
         await expect(warnings.locator("h2")).to_have_text(["Your timesheet has lost a shift"])
+
+
+async def test_a_shift_without_a_network_ends_with_a_parcel_that_the_next_one_delivers(browser: Browser) -> None:
+    async with (
+        running_desk(policy=f"{POLICY}[employment]\nhourly_wage = 1500\n") as desk,
+        phone_with(browser, f"{desk.url}/courier#token={desk.process.wallet.token('courier', 'bo')}", (20, 30)) as bo,
+        await browser.new_context() as context,
+    ):
+        await desk.open(page := await context.new_page())
+        await bo.go_online()
+        job = await desk.job("shop", (20, 30), kind="JOB_KIND_DELIVERY", collect_minor_units=700)
+        await bo.tap(bo.page.get_by_role("button", name="Confirm", exact=True))
+        await bo.do_next_stop()
+        await bo.all_sent()
+
+        await bo.lose_network()
+        await bo.tap(bo.page.get_by_role("button", name="Take a break"))
+        await bo.tap(bo.button("End the break"))
+        await bo.page.get_by_role("button", name="Go offline").tap()
+        await bo.page.get_by_label("I leave them at the depot").check()
+        await check_accessible(bo.page)
+        await bo.tap(bo.page.get_by_role("dialog").get_by_role("button", name="Go offline"))
+        await expect(bo.page.locator("#now")).to_contain_text(f"Still open: #{job.number}.")
+        await expect(bo.unsent).to_contain_text("3 reports wait")
+        await bo.regain_network()
+        await expect(job_row(page, job, "attention")).to_contain_text("goods wait")
+        await job_row(page, job, "attention").click()
+        await expect(page.get_by_text("at the depot").first).to_be_visible()
+
+        await bo.lose_network()
+        await bo.go_online()
+        await bo.regain_network()
+        await bo.do_next_stop()
+        await bo.tap(bo.button("Go offline"))
+        await expect(bo.page.locator("#now")).to_contain_text("Cash to hand in: $7.00")
+        await expect(bo.alerts).not_to_contain_text("refused")
+
+        await bo.page.get_by_role("link", name="Today").click()
+        await bo.page.get_by_role("button", name="See or contest").first.click()
+        await expect(bo.page.get_by_role("dialog")).to_contain_text("Your shift:")

@@ -79,6 +79,7 @@ _RULES = (
     "a late report",
     "expenses",
     "the answer",
+    "timesheet",
 )
 
 

@@ -25,6 +25,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1.types_pb2 import JOB_KIND_DELIVERY as DELIVERY
+from gig.v1.types_pb2 import JOB_KIND_RIDE as RIDE
 from tests.support.kit import SECRET, MarketHarness
 from tests.support.logs import violations
 
@@ -97,15 +99,18 @@ def test_couriers_with_contact_or_without_a_pickup_are_not_affected() -> None:
     assert harness.state() == "PICKED_UP"
 
 
-def test_jobs_before_the_pickup_return_to_the_queue_when_the_last_other_job_ends() -> None:
+@pytest.mark.parametrize(
+    ("kind", "event", "state"), [(RIDE, "job_failed", "FAILED"), (DELIVERY, "goods_kept", "PICKED_UP")]
+)
+def test_jobs_before_the_pickup_return_to_the_queue_with_the_last_timeout(kind, event, state) -> None:
     harness = MarketHarness(policy.load("shared"))
-    harness.hold(["first", "second"])
+    harness.hold(["first", "second"], kind=kind)
     assert set(queries.courier(harness.market, "bo").job_ids) == {"first", "second"}
     harness.progress("PICKED_UP", "first")
     lose(harness)
     harness.wait(12 * HOUR)
-    assert kinds(end(harness)) == ["job_failed", "job_released", "courier_offline"]
-    assert (harness.state("first"), harness.state("second")) == ("FAILED", "QUEUED")
+    assert sorted(kinds(end(harness))) == ["courier_offline", event, "job_released"]
+    assert (harness.state("first"), harness.state("second")) == (state, "QUEUED")
     assert violations(harness.log) == []
 
 
@@ -225,9 +230,9 @@ ACTIONS = st.lists(
 
 
 @given(actions=ACTIONS, jobs=st.integers(1, 3), picked=st.integers(1, 3))
-def test_a_job_ends_exactly_at_the_deadline_after_lost_contact(actions, jobs, picked) -> None:
+def test_a_ride_ends_exactly_at_the_deadline_after_lost_contact(actions, jobs, picked) -> None:
     harness = MarketHarness(policy.load("shared"))
-    harness.hold([f"job-{number}" for number in range(jobs)])
+    harness.hold([f"job-{number}" for number in range(jobs)], kind=RIDE)
     for job_id in list(queries.courier(harness.market, "bo").job_ids)[:picked]:
         harness.progress("PICKED_UP", job_id)
     phone = _Phone(harness)

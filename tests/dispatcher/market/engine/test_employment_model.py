@@ -9,21 +9,47 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.events import get_event_shift
 from dispatcher.core.messages import copy_message
+from dispatcher.explain.timeline.subjects import get_history_person_ids
 from dispatcher.market import queries
 from dispatcher.measures.measures import Measures
 from dispatcher.money.ledger import COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.job_pb2 import FAULT_COURIER
+from gig.v1.job_pb2 import FAULT_COURIER, GOODS_KEEPER_COURIER, GOODS_KEEPER_DEPOT, JOB_STATE_PICKED_UP
 from gig.v1.months_pb2 import CorrectShiftRequest, Shift
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.types_pb2 import JOB_KIND_DELIVERY
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR
-from tests.dispatcher.market.engine.model_rush import NAMES
+from tests.dispatcher.market.engine.model_rush import NAMES, near
 from tests.dispatcher.market.engine.test_market_model import MarketModel
-from tests.support.kit import intervention
+from tests.support.kit import intervention, place_at
 
 
 class EmploymentModel(MarketModel):
+    # The courier who stays offline during the present rush.
+    sleeper = ""
+
+    def _go_online(self, name: str, chance: Random) -> None:
+        courier = queries.couriers(self.harness.market).get(name)
+        if name == self.sleeper:
+            return
+        if courier is None or not courier.job_ids:
+            super()._go_online(name, chance)
+            return
+
+        online = {"profile": courier.profile, "position": place_at(near(chance)).position}
+        self._try(Command(courier_pb.GoOnlineRequest(courier_id=name, online=online)))
+
+    def keep_goods(self, chance: Random) -> None:
+        """End a shift with goods aboard, and let the market go on without that courier."""
+        jobs = [job for job in self._jobs() if job.state == JOB_STATE_PICKED_UP and job.kind == JOB_KIND_DELIVERY]
+        self.sleeper = chance.choice([job.courier_id for job in jobs] or NAMES)
+        self.go_offline(self.sleeper, chance.choice([GOODS_KEEPER_COURIER, GOODS_KEEPER_DEPOT]), chance.choice([0, 40]))
+        for _ in range(3):
+            self.rush(chance, steps=4)
+            self.goods_are_always_with_somebody()
+        self.sleeper = ""
+
     def set_terms(self, chance: Random) -> None:
         policy = copy_message(queries.policy(self.harness.market))
         policy.employment.hourly_wage = 1399
@@ -40,7 +66,9 @@ class EmploymentModel(MarketModel):
         self.harness.do(Command(wanted, caller_id="olu"))
 
     def set_break(self, chance: Random) -> None:
-        self._try(Command(courier_pb.SetBreakRequest(courier_id=chance.choice(NAMES), on_break=chance.random() < 0.5)))
+        request = courier_pb.SetBreakRequest(courier_id=chance.choice(NAMES), on_break=chance.random() < 0.5)
+        request.occurred_time.CopyFrom(self._in(-chance.choice([0, 200])))
+        self._try(Command(request))
         self.harness.wait(30)
 
     def hand_back(self, chance: Random) -> None:
@@ -62,9 +90,7 @@ class EmploymentModel(MarketModel):
     def timesheet(self, name: str) -> list[Shift]:
         """Return the latest version of each shift of a courier."""
         log = self.harness.log
-        own = (
-            one for one in log if name in (one.courier_offline.courier_id, one.operator_acted.intervention.courier_id)
-        )
+        own = (event for event in log if name in get_history_person_ids(event, event.WhichOneof("body")))
         return list({shift.shift_id: shift for shift in map(get_event_shift, own) if shift.shift_id}.values())
 
     def correct_shift(self, chance: Random) -> None:
@@ -105,7 +131,7 @@ def run_day(seed: int, reached: Counter[str], turns: int) -> None:
     for _ in range(turns):
         model.rush(chance, steps=4)
         model.assign_proposals()
-        chance.choice([*steps, model.set_break, model.set_break])(chance)
+        chance.choice([*steps, model.set_break, model.set_break, model.keep_goods])(chance)
         model.check_step()
     model.teardown()
 
@@ -115,4 +141,6 @@ def test_wages_breaks_proposals_and_surcharges_break_no_invariant(size):
     for seed in range(size(1, 3, slow=10)):
         run_day(seed, reached, size(12, 40))
     if size.is_full:
-        assert {"proposal", "correction", "courier_break_set", "job_handed_over", "job_completed"} <= set(+reached)
+        assert {"proposal", "correction", "courier_break_set", "goods_kept", "job_handed_over", "job_completed"} <= set(
+            +reached
+        )

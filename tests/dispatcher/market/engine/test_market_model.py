@@ -141,9 +141,11 @@ class MarketModel(DoorRules, SeriesRules):
         )
         self._try(Command(GoOnlineRequest(courier_id=courier, online=online)))
 
-    @rule(courier=COURIERS)
-    def go_offline(self, courier):
-        self._try(Command(GoOfflineRequest(courier_id=courier)))
+    @rule(courier=COURIERS, keeper=st.sampled_from(job_pb.GoodsKeeper.values()), late_s=st.sampled_from([0, 600]))
+    def go_offline(self, courier, keeper, late_s):
+        tap_time = timestamp(self.harness.now - late_s * SECOND) if late_s else None
+        offline = courier_pb.GoOffline(goods_keeper=keeper, occurred_time=tap_time)
+        self._try(Command(GoOfflineRequest(courier_id=courier, offline=offline)))
 
     @rule(seconds=st.sampled_from([0, 1, 5, 19, 20, 60, 301, 1300, 4000]))
     def time_passes(self, seconds):
@@ -396,12 +398,20 @@ class MarketModel(DoorRules, SeriesRules):
 
     @invariant()
     def goods_are_always_with_somebody(self):
-        """A delivery that was picked up fails only with its return, a record of its goods, or a late delivery."""
+        """A delivery that was picked up fails only with its return, a record of its goods, or a late delivery.
+
+        While its courier is offline, the job says who keeps the goods.
+        """
         kinds = {event.job_placed.job.job_id: event.job_placed.job.kind for event in self.harness.log}
         delivered_late = {event.lost_job_completed.job.job_id for event in self.harness.log}
         for failed in (event.job_failed for event in self.harness.log if event.HasField("job_failed")):
-            if kinds[failed.job_id] == types_pb.JOB_KIND_DELIVERY and failed.by != job_pb.ACTOR_RULE:
+            if kinds[failed.job_id] == types_pb.JOB_KIND_DELIVERY:
                 assert failed.returned or (failed.goods_left and failed.reason) or failed.job_id in delivered_late
+
+        for job in queries.jobs(self.harness.market).values():
+            is_held = job.state == job_pb.JOB_STATE_PICKED_UP
+            assert bool(job.kept.keeper) == (is_held and self.harness.courier_state(job.courier_id) == "OFFLINE")
+            assert not job.kept.keeper or job.kind == types_pb.JOB_KIND_DELIVERY
 
     @invariant()
     def the_clocks_of_a_shift_add_up(self):

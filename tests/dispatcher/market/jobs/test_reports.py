@@ -153,7 +153,8 @@ def test_the_erasure_of_a_courier_removes_their_reasons(kind: str) -> None:
 def lose_contact(shop: Shop) -> None:
     shop.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(shop.now))))
     shop.wait(3 * 3600)
-    shop.do(Command(commands.EndLostJobs(courier_id="bo")))
+    shop.end_lost_delivery()
+    shop.row = shop.job()
 
 
 def let_cy_deliver(shop: Shop) -> None:

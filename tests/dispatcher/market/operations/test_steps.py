@@ -180,7 +180,7 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
 
     lost.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(lost.now))))
     lost.wait(3 * 3600)
-    lost.do(Command(commands.EndLostJobs(courier_id="bo")))
+    lost.end_lost_delivery()
     record(lost, number=1)
     assert lost.state() == "FAILED"
 

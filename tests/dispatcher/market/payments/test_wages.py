@@ -102,7 +102,7 @@ def test_a_break_keeps_the_load_and_is_unpaid_until_the_next_step() -> None:
 
     for _ in range(2):
         harness.do(PAUSE)
-        harness.wait(5000)
+        harness.wait(3000)
     assert not queries.accepts_positions(harness.market, "bo")
     assert not queries.works_since(harness.market, "bo", harness.now)
 
@@ -111,7 +111,7 @@ def test_a_break_keeps_the_load_and_is_unpaid_until_the_next_step() -> None:
 
     harness.wait(200)
     shift = harness.do(OFFLINE)[-1].courier_offline.shift
-    assert (shift.breaks.seconds, shift.gross_minor_units, shift.needs_check) == (10_000, 300, False)
+    assert (shift.breaks.seconds, shift.gross_minor_units, shift.needs_check) == (6000, 300, False)
     assert not violations(harness.log)
 
     measures = Measures()
@@ -187,7 +187,12 @@ def test_only_a_courier_by_the_job_sees_pay_in_jobs_changes_and_explanations(wag
     finish(ended := copy_message(harness.job()), Recipient("courier", "bo", harness.market))
     for pay in (asked.pay, asked.change.before.pay, asked.change.after.pay, ended.pay):
         assert (bool(pay.lines), bool(pay.total.minor_units), pay.total.currency_code) == (not wage, not wage, "USD")
-    own = [(event, key.decision_id) for event in harness.log for key in find_decisions(event) if key.person_id == "bo"]
+    own = [
+        (event, key.decision_id)
+        for event in harness.log
+        for key in find_decisions(event)
+        if key.person_id == "bo" and key.job_id
+    ]
     assert any("$" in explain(*one, "bo", queries.policy(harness.market)).sentence for one in own) == (not wage)
 
 

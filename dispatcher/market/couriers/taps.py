@@ -1,0 +1,132 @@
+"""Paid time by the courier's taps for shifts and breaks, whose reports can come late.
+
+A tap that shortens paid time counts at its own time, but not before the last step. A tap that lengthens it counts when
+its report arrives, and the rest is a claim for an operator.
+"""
+
+from __future__ import annotations
+
+from dispatcher.core.times import DAY_US, SECOND, duration, tap_us, timestamp, timestamp_us
+from dispatcher.market.payments.wages import price_shift
+from dispatcher.market.state.couriers import find_quiet_start_s, get_last_work_s
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context
+from dispatcher.money import wages
+from dispatcher.money.terms import LONG_SHIFT_US
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1.months_pb2 import Shift, ShiftClaim
+
+# Any report takes a while, so less than this many seconds of a shift are not worth an operator's decision.
+MIN_CLAIM_S = 120
+
+TapReport = courier_pb.GoOnline | courier_pb.GoOffline | courier_pb.SetBreakRequest
+
+
+def read_tap(courier_id: str, report: TapReport, context: Context) -> events_pb.Occurred | None:
+    """Return the time of a tap with the offset of the device's clock, or None if the report has no time."""
+    if not report.HasField("occurred_time"):
+        return None
+
+    offset = duration(context.live.clock_offset_us(courier_id))
+    return events_pb.Occurred(reported_time=report.occurred_time, clock_offset=offset)
+
+
+def find_start_tap_us(courier: courier_pb.Courier | None, tap: events_pb.Occurred, now_us: int) -> int:
+    """Return the market time of the tap that begins a shift: within the last day, and after the last shift."""
+    last_end_us = timestamp_us(courier.timekeeping.last_shift.end_time) if courier else 0
+    return max(tap_us(tap, now_us), now_us - DAY_US, last_end_us)
+
+
+def is_in_shift(courier: courier_pb.Courier, tap: events_pb.Occurred, now_us: int) -> bool:
+    """Return whether a tap follows the start of the courier's present or last shift. If not, its time is wrong."""
+    return tap_us(tap, now_us) // SECOND >= _get_start_tap_s(courier)
+
+
+def count_tap(tap: events_pb.Occurred, earliest_us: int, now_us: int) -> int:
+    """Set and return the market time at which a tap counts: its own, but not before ``earliest_us``."""
+    at_us = tap_us(tap, now_us)
+    if at_us < earliest_us:
+        at_us = min(earliest_us, now_us)
+        tap.bound = events_pb.OCCURRED_BOUND_ORDER
+
+    tap.time.CopyFrom(timestamp(at_us))
+    return at_us
+
+
+def draft_break(courier: courier_pb.Courier, tap: events_pb.Occurred | None, drafts: Drafts, *, on_break: bool) -> None:
+    """Draft the start or the end of a break.
+
+    If both reports were late, the break counts by the taps, as long as it covers the time between the reports.
+    """
+    event = drafts.add(courier_break_set=events_pb.CourierBreakSet(courier_id=courier.courier_id, on_break=on_break))
+    if tap is None or not is_in_shift(courier, tap, drafts.now_us):
+        return
+
+    earliest_us = get_last_work_s(courier) * SECOND
+    if not on_break:
+        earliest_us = max(earliest_us, drafts.now_us - courier.timekeeping.break_delay.seconds * SECOND)
+    count_tap(tap, earliest_us, drafts.now_us)
+    event.courier_break_set.occurred.CopyFrom(tap)
+
+
+def build_ended_shift(state: MarketState, courier: courier_pb.Courier, at_us: int, end_tap_us: int) -> Shift:
+    """Return the timesheet's row for a shift that ends at ``at_us``, without an id.
+
+    During a break, the paid time ends where the break began.
+    """
+    timekeeping = courier.timekeeping
+    start_s = courier.online_time.seconds
+    end_s = max(courier.break_start_time.seconds or at_us // SECOND, start_s)
+    shift = price_shift(state, courier.courier_id, start_s, end_s, courier.breaks.seconds, courier.hourly_wage)
+
+    _add_claim(shift, courier, timekeeping.break_tap_time.seconds or min(end_tap_us // SECOND, end_s))
+    if quiet_s := find_quiet_start_s(courier, at_us // SECOND) or timekeeping.quiet_since.seconds:
+        shift.quiet_since.seconds = quiet_s
+    shift.needs_check |= bool(quiet_s) or at_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US
+    return shift
+
+
+def revise_shift(state: MarketState, courier: courier_pb.Courier, tap: events_pb.Occurred, drafts: Drafts) -> bool:
+    """Draft what a tap changes in a shift that has ended without it. Return whether it changes anything.
+
+    The shift is then marked, because the market has refused the reports of breaks that came with the tap.
+    """
+    earlier = courier.timekeeping.last_shift
+    start_s = earlier.start_time.seconds
+    if start_s != courier.online_time.seconds or not is_in_shift(courier, tap, drafts.now_us):
+        return False
+
+    tap_s = tap_us(tap, drafts.now_us) // SECOND
+    end_s = min(max(tap_s, get_last_work_s(courier)), earlier.end_time.seconds)
+    shift = price_shift(state, courier.courier_id, start_s, end_s, earlier.breaks.seconds, earlier.hourly_wage)
+    _add_claim(shift, courier, min(tap_s, start_s + DAY_US // SECOND))
+    if (shift.end_time, shift.claim) == (earlier.end_time, earlier.claim):
+        return False
+
+    shift.shift_id = earlier.shift_id
+    shift.needs_check = True
+    currency = state.policy.currency_code
+    postings = wages.build_wage_postings(shift, courier.courier_id, currency, earlier.gross_minor_units)
+    revised = events_pb.ShiftRevised(
+        courier_id=courier.courier_id, shift=shift, earlier_shift=earlier, postings=postings
+    )
+    event = drafts.add(shift_revised=revised)
+    event.shift_revised.decision_id = drafts.new_id("shift", event)
+    return True
+
+
+def _add_claim(shift: Shift, courier: courier_pb.Courier, end_tap_s: int) -> None:
+    """Add the times of the courier's taps to a shift and mark it, if it would be longer by them."""
+    claim = ShiftClaim()
+    claim.start_time.seconds = _get_start_tap_s(courier)
+    claim.end_time.seconds = end_tap_s
+    claim.breaks.seconds = max(shift.breaks.seconds - courier.timekeeping.excess_breaks.seconds, 0)
+    if wages.compute_worked_s(claim) >= shift.worked.seconds + MIN_CLAIM_S:
+        shift.claim.CopyFrom(claim)
+        shift.needs_check = True
+
+
+def _get_start_tap_s(courier: courier_pb.Courier) -> int:
+    return courier.timekeeping.start_tap_time.seconds or courier.online_time.seconds

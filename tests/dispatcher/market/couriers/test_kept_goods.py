@@ -1,0 +1,103 @@
+"""A shift can end with goods aboard. Their job goes on the next day, and the night costs nothing."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.market import Market, queries
+from dispatcher.measures.report import compute_reading
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2 as job_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest
+from tests.support.kit import HERE, MarketHarness, intervention, place_at
+from tests.support.logs import violations
+from tests.support.market.operations import AGREED, BY, assign
+
+NIGHT_S = 15 * 3600
+LEAVE = Command(GoOfflineRequest(courier_id="bo"))
+ENDS = {
+    "courier": [Command(GoOfflineRequest(courier_id="bo", offline={"goods_keeper": job_pb.GOODS_KEEPER_DEPOT}))],
+    "second tap": [LEAVE, Command(GoOfflineRequest(courier_id="bo", offline={"goods_keeper": "GOODS_KEEPER_COURIER"}))],
+    "desk": [LEAVE, intervention("end_shift", "bo", **BY)],
+    "market": [LEAVE, Command(commands.EndLongShift(courier_id="bo"))],
+}
+
+
+def at_the_door(preset: str = "plain", wage: int = 0, kind: str = "JOB_KIND_DELIVERY") -> MarketHarness:
+    """Return a market with paid waiting, in which Bo has carried a job to its drop-off in 10 minutes."""
+    chosen = policy.load(preset)
+    chosen.employment.hourly_wage = wage
+    for tariff in (*chosen.fares, *chosen.pays):
+        tariff.waiting_per_minute = 50
+
+    harness = MarketHarness(chosen)
+    harness.online()
+    harness.place(kind=kind)
+    assign(harness, mode=AGREED)
+    harness.progress("PICKED_UP")
+    harness.wait(600)
+    harness.progress("ARRIVED_AT_DROPOFF")
+    return harness
+
+
+@pytest.mark.parametrize("end", ENDS)
+@pytest.mark.parametrize(("preset", "wage"), [("plain", 3600), ("plain", 0), ("delivery", 0), ("prop22", 0)])
+@pytest.mark.parametrize("goes_online", [False, True])
+def test_a_night_between_two_shifts_changes_neither_fare_nor_pay_nor_hours(end, preset, wage, goes_online) -> None:
+    usual = at_the_door(preset, wage)
+    usual.progress("COMPLETED")
+    usual.do(LEAVE)
+
+    harness = at_the_door(preset, wage)
+    for command in ENDS[end]:
+        harness.do(command)
+    harness.wait(NIGHT_S)
+    harness.market = Market.restore(harness.market.snapshot())
+    assert (harness.state(), harness.courier_state()) == ("PICKED_UP", "OFFLINE")
+    assert harness.job().kept.keeper == (job_pb.GOODS_KEEPER_DEPOT if end == "courier" else job_pb.GOODS_KEEPER_COURIER)
+    with pytest.raises(WrongState, match="hand them in"):
+        queries.check_erasable(harness.market, "bo")
+
+    if goes_online:
+        harness.online()
+        assert harness.courier_state() == "WITH_JOB"
+    harness.progress("COMPLETED")
+    if goes_online:
+        harness.do(LEAVE)
+
+    results = []
+    for market in (usual, harness):
+        market.wait(30 * 86_400)
+        ledger, wrong = check_ledger(market.log)
+        time = compute_reading(market.log).records.couriers["bo"].time
+        results.append((ledger.accounts, time.phases_us, wrong, violations(market.log)))
+    assert results[0] == results[1]
+
+
+def test_the_desk_gives_kept_goods_to_another_courier_at_a_place_that_it_names() -> None:
+    harness = at_the_door(wage=3600)
+    harness.do(*ENDS["courier"])
+    harness.wait(NIGHT_S)
+    harness.online("cy")
+
+    agreed = {"courier_id": "cy", "mode": AGREED, "evidence": "a call"}
+    with pytest.raises(InvalidField, match="handover_place"):
+        harness.do(intervention("hand_over_job", "job", assignment=agreed, **BY))
+    harness.do(intervention("hand_over_job", "job", assignment=agreed, handover_place=place_at(HERE), **BY))
+    for stop in harness.job().stops[1:]:
+        harness.progress("COMPLETED", courier_id="cy", stop=stop.stop_id)
+
+    harness.online()
+    assert (harness.state(), harness.courier_state(), violations(harness.log)) == ("COMPLETED", "FREE", [])
+
+
+def test_a_shift_with_a_rider_aboard_ends_only_with_the_ride() -> None:
+    harness = at_the_door(kind="JOB_KIND_RIDE")
+    harness.do(*ENDS["courier"])
+    assert harness.courier_state() == "WITH_JOB"
+    harness.progress("COMPLETED")
+    assert harness.courier_state() == "OFFLINE"
