@@ -462,7 +462,7 @@ export async function giveProposed({ jobIds, courierId, name }) {
  * @param {About} about
  */
 export function settlingButtons(need, about) {
-  const { TRY_AGAIN, RETURN_GOODS } = JOB_ACTIONS;
+  const { TRY_AGAIN, RETURN_GOODS, HAND_OVER_JOB } = JOB_ACTIONS;
   const [{ courierId, state }] = about.jobs;
   const jobIds = jobsOf(need);
   const all = { ...about, title: jobIds.map(jobNumber).join(" "), jobs: jobIds.map((jobId) => ({ jobId, state })) };
@@ -471,6 +471,8 @@ export function settlingButtons(need, about) {
     case "nobody_there":
     case "not_delivered":
       return actionButtons(about, { TRY_AGAIN, RETURN_GOODS, MARK_RESOLVED });
+    case "goods_kept":
+      return actionButtons(about, { HAND_OVER_JOB });
     case "handed_back":
       return [
         ...actionButtons({ ...all, tour }, tour ? TOUR_ACTIONS : CHOICES_OF_COURIER),
