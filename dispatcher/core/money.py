@@ -71,17 +71,20 @@ SYMBOLS = {
     "XOF": "F\u202fCFA",
     "XPF": "CFPF",
 }
+# A browser puts a no-break space between any other symbol and its number.
+_SIGNS = "$¥€£₪₹₩₱₫"
 
 
 @lru_cache(maxsize=4096)  # policies have few different rates
 def format_money(minor_units: int, currency_code: str) -> str:
-    """Format an amount: 1240, "USD" becomes "$12.40"; 500, "JPY" becomes "¥500"."""
+    """Format an amount: 1240, "USD" becomes "$12.40"; 500, "JPY" becomes "¥500"; 985, "CHF" becomes "CHF 9.85"."""
     digits = get_currency_digits(currency_code)
     units, rest = divmod(abs(minor_units), 10**digits)
     fraction = f".{rest:0{digits}d}" if digits else ""
     sign = "-" if minor_units < 0 else ""
     symbol = SYMBOLS.get(currency_code, currency_code)
-    return f"{sign}{symbol}{units:,}{fraction}"
+    space = "" if symbol[-1:] in _SIGNS else "\u00a0"
+    return f"{sign}{symbol}{space}{units:,}{fraction}"
 
 
 def format_rate(thousandths: int, currency_code: str) -> str:

@@ -169,7 +169,7 @@ def _explain_courier_choice(decision: transparency_pb.Decision, offer: offer_pb.
     _add_input(decision, "pickup_distance", offer.pickup_distance_metres, "m")
     _add_input(decision, "couriers_considered", offer.reason.couriers_considered, "couriers")
     _add_input(decision, "couriers_eligible", offer.reason.couriers_eligible, "couriers")
-    if not offer.assigned:  # an assignment is for a courier who is paid by the hour, so it has no pay
+    if offer.pay.minor_units:  # a courier who is paid by the hour has none
         _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
 
     decision.decider = transparency_pb.DECIDER_SOLVER
@@ -190,7 +190,7 @@ def _explain_offered_pay(
     if key.kind == transparency_pb.DECISION_KIND_SURGE:
         decision.rule = "pass-through of surge"
         decision.sentence = sentences.explain_surge_share(job.pay, language)
-    elif offer.assigned:  # the courier is paid by the hour
+    elif offer.assigned or not job.pay.lines:  # the courier is paid by the hour
         decision.rule = "wages"
         decision.sentence = language.gettext(sentences.BY_THE_HOUR)
     else:

@@ -112,6 +112,8 @@ def _describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> s
 def _describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str:
     job = body.job
     message = N_("The trip of {job} is {distance}: fare {fare}, pay {pay}.")
+    if job.paid_by_hour:
+        message = N_("The trip of {job} is {distance}: fare {fare}.")
     distance = narrator.format_distance(job.trip_distance_metres)
     return narrator.gettext(message, job=job.job_id, distance=distance, fare=job.fare.total, pay=job.pay.total)
 

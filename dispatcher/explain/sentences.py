@@ -380,8 +380,7 @@ def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, languag
         details.append(language.gettext(ACCOUNTS[intervention.account]))
     if intervention.direction in _DIRECTIONS:
         details.append(language.gettext(_DIRECTIONS[intervention.direction]))
-    if amount:
-        details.append(_describe_payment(body, amount, language))
+    details.append(_describe_payment(body, amount, language))
     if intervention.evidence:
         details.append(language.gettext("You agreed: {evidence}.", evidence=intervention.evidence))
 
@@ -562,7 +561,10 @@ def _describe_payment(
     amount: int,
     language: Language,
 ) -> str:
-    """Return what the person pays or gets."""
+    """Return what the person pays or gets, if anything."""
+    if not amount:
+        return ""
+
     message = N_("You pay {amount}.") if amount < 0 else N_("You get {amount}.")
     return language.gettext(
         message, amount=quantities.format_amount(abs(amount), body.postings.currency_code, language)
@@ -666,7 +668,8 @@ def explain_change_quote(change: job_pb.JobChange, language: Language = ENGLISH)
     sentences = [
         explain_price(NEW_FARE, change.after.fare, change.policy_version, language),
         describe_own_tariff(change.tariff_version, language),
-        _describe_earlier_total(change.before.fare.total, language) + describe_pickup_change(change, language),
+        _describe_earlier_total(change.before.fare, change.after.fare, language)
+        + describe_pickup_change(change, language),
     ]
     if obstacles := "; ".join(change.obstacles):
         sentences.append(language.gettext("The change is not possible: {obstacles}.", obstacles=obstacles))
@@ -675,25 +678,32 @@ def explain_change_quote(change: job_pb.JobChange, language: Language = ENGLISH)
 
 def explain_change_request(change: job_pb.JobChange, language: Language, *, by_hour: bool = False) -> str:
     """Explain to the courier how a change affects work and pay."""
-    before = _format_trip(change.before, language)
-    after = _format_trip(change.after, language)
-    trip = language.gettext("The trip was {before}, and would be {after}.", before=before, after=after)
-
     if by_hour:
         pay = language.gettext(BY_THE_HOUR)
     else:
         new_pay = explain_price(NEW_PAY, change.after.pay, change.policy_version, language)
-        pay = join_sentences(new_pay, _describe_earlier_total(change.before.pay.total, language))
+        pay = join_sentences(new_pay, _describe_earlier_total(change.before.pay, change.after.pay, language))
 
     return join_sentences(
         language.gettext("The client asks for a change of job {job}.", job=change.job_id),
         pay,
-        trip + describe_pickup_change(change, language),
+        _describe_trip_change(change, language) + describe_pickup_change(change, language),
         language.gettext("You decide: declining has no consequences."),
     )
 
 
-def _describe_earlier_total(total: types_pb.Money, language: Language) -> str:
+def _describe_trip_change(change: job_pb.JobChange, language: Language) -> str:
+    before = _format_trip(change.before, language)
+    after = _format_trip(change.after, language)
+    if before == after:
+        return language.gettext("The trip stays {trip}.", trip=after)
+    return language.gettext("The trip was {before}, and would be {after}.", before=before, after=after)
+
+
+def _describe_earlier_total(before: types_pb.Price, after: types_pb.Price, language: Language) -> str:
+    total = before.total
+    if total.minor_units == after.total.minor_units:
+        return language.gettext("That is the same as before.")
     return language.gettext("It was {amount}.", amount=format_amount(total.minor_units, total.currency_code, language))
 
 
@@ -707,6 +717,9 @@ def describe_pickup_change(change: job_pb.JobChange, language: Language) -> str:
     if change.after.pickup_after != change.before.pickup_after:
         time = format_market_time(timestamp_us(change.after.pickup_after), language)
         text += " " + language.gettext("The new pickup time is {time}.", time=time)
+        if change.before.HasField("pickup_after"):
+            earlier = format_market_time(timestamp_us(change.before.pickup_after), language)
+            text += " " + language.gettext("Before, it was {time}.", time=earlier)
 
     return text
 

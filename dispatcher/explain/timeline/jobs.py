@@ -123,6 +123,8 @@ def _describe_arrival(job: job_pb.Job, narrator: Narrator) -> str:
     early_us = timestamp_us(arrival.early_time)
     median_us = timestamp_us(arrival.median_time)
     late_us = timestamp_us(arrival.late_time)
+    if early_us == late_us:
+        return narrator.gettext("The estimated arrival is {time}.", time=arrival.median_time)
 
     return narrator.gettext(
         "The estimated arrival is {time}, up to {earlier} earlier or {later} later. The market promises it by "
@@ -239,6 +241,10 @@ def describe_change_quote(body: events_pb.ChangeQuoted, narrator: Narrator) -> s
     message = N_("{client} asked for the price of a change: {after} instead of {before}.")
     if change.by_operator:
         message = N_("An operator asked for the price of a change: {after} instead of {before}.")
+    if change.after.fare.total.minor_units == change.before.fare.total.minor_units:
+        message = N_("{client} asked for the price of a change: it stays {after}.")
+        if change.by_operator:
+            message = N_("An operator asked for the price of a change: it stays {after}.")
     sentence = narrator.gettext(
         message, client=body.client_id, after=change.after.fare.total, before=change.before.fare.total
     )
@@ -473,6 +479,8 @@ def describe_offer(body: events_pb.OfferMade, narrator: Narrator) -> str:
     offer = body.offer
     if offer.assigned:  # the courier is paid by the hour
         message = N_("The job was assigned to {courier}, {away} from the pickup: {why}.")
+    elif not offer.pay.minor_units:
+        message = N_("{courier} got the job, {away} from the pickup: {why}.")
     elif offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
         message = N_("{courier} was chosen by an operator, for {pay} and {away} from the pickup.")
     elif len(offer.jobs) > 1:

@@ -51,7 +51,9 @@ _POSTPONEMENT_CAUSES = require_exhaustive(
 def describe_reservation_offer(body: events_pb.ReservationOffered, narrator: Narrator) -> str:
     offer = body.offer
     message = N_("{courier} can reserve the job for {pay}, and answers by {time}.")
-    if offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
+    if not offer.pay.minor_units:  # the courier is paid by the hour
+        message = N_("The job was planned for {courier}.")
+    elif offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
         message = N_("{courier} was chosen by an operator to reserve the job, for {pay}.")
     return narrator.gettext(message, courier=offer.courier_id, pay=offer.pay, time=offer.expire_time)
 

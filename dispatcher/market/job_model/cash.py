@@ -38,7 +38,6 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
         if total > max_cash:
             limit = money.format_money(max_cash, policy.currency_code)
             text = f"is too high: a courier collects at most {limit} at all stops of a job together"
-            text += " (payments.most_cash_minor_units of the policy)"
             raise InvalidField(get_spec_path(rank, "collect_minor_units"), text, "CASH_TOO_HIGH")
 
 

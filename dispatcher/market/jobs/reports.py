@@ -59,7 +59,7 @@ def build_stop_report(
         raise InvalidField(f"{field}.cash_minor_units", "is possible only with a step that ends a stop", "STOP_STEP")
     max_amount = compute_due_at(job, stop) + max_cash_minor_units(state.policy)
     if progress.cash_minor_units > max_amount:
-        text = f"must be at most {max_amount} ({money.format_money(max_amount, state.policy.currency_code)})"
+        text = f"must be at most {money.format_money(max_amount, state.policy.currency_code)}"
         raise InvalidField(f"{field}.cash_minor_units", text, "CASH_TOO_HIGH")
 
     report.cash.minor_units = progress.cash_minor_units

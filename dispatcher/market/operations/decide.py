@@ -182,7 +182,7 @@ def refund(state: MarketState, request: InterveneRequest, context: Context) -> s
 
     amount = request.refund_minor_units or max_amount
     if amount > max_amount:
-        text = f"must be at most {max_amount} ({money.format_money(max_amount, currency)}): the client has paid no more"
+        text = f"must be at most {money.format_money(max_amount, currency)}: the client has paid no more"
         raise InvalidField("refund_minor_units", text, "REFUND_TOO_HIGH")
 
     record_intervention(

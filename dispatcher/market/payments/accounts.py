@@ -193,7 +193,7 @@ def _record_entry(
             field = "direction"
         raise InvalidField(field, f"fits no open amount. {_format_open_accounts(balances, currency)}", "NOTHING_OPEN")
     if entry.minor_units > max_amount:
-        text = f"must be at most {max_amount} ({money.format_money(max_amount, currency)}): no more is open"
+        text = f"must be at most {money.format_money(max_amount, currency)}: no more is open"
         raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
 
     posting = types_pb.Posting(

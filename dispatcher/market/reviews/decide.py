@@ -184,7 +184,7 @@ def _check_fields(state: MarketState, review: transparency_pb.Review, request: D
     if request.compensation_minor_units and request.outcome != OVERTURNED:
         raise InvalidField("compensation_minor_units", "must be 0 unless the decision is overturned")
     if request.compensation_minor_units > limit:
-        text = f"must be at most {limit} ({money.format_money(limit, state.policy.currency_code)})"
+        text = f"must be at most {money.format_money(limit, state.policy.currency_code)}"
         raise InvalidField("compensation_minor_units", text)
 
     if review.kind != transparency_pb.REVIEW_KIND_STANDING:

@@ -25,7 +25,7 @@ import { trackerSection } from "/assets/courier/tracker.js";
 import { inMarket, marketInAddress } from "/assets/shared/calls.js";
 import { openCapacity } from "/assets/shared/capacity.js";
 import { $, attempting, button, el, icon, iconButton, showItems } from "/assets/shared/elements.js";
-import { capital, epoch, moment, shortTime, timestamp, vehicleName } from "/assets/shared/formats.js";
+import { capital, epoch, localDate, moment, shortTime, timestamp, vehicleName } from "/assets/shared/formats.js";
 import { addMenu, showNoAccess, startPage } from "/assets/shared/frame.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { money, moneyOf } from "/assets/shared/money.js";
@@ -63,7 +63,10 @@ async function goOnline() {
     await shift.tap("GoOnline", (occurredTime) => ({ online: { ...online, occurredTime } }), gettext("Go online"));
   else await act("GoOnline", { online: { ...online, clientTime: timestamp(Date.now() / 1000) } });
   // They are about the last shift.
-  for (const { text } of state.notices.filter(({ tone }) => tone === "warn")) await shift.dismiss(text);
+  const outdated = state.notices.filter(
+    (notice) => notice.tone === "warn" || (notice.tone === "info" && isOld(notice)),
+  );
+  for (const { text } of outdated) await shift.dismiss(text);
 }
 
 /** @param {api.GoodsKeeper} [goodsKeeper] */
@@ -144,7 +147,13 @@ function startCard() {
     { class: "card stack" },
     el("h2", { class: "address" }, gettext("You are offline")),
     ...leftovers().map((text) => el("p", { class: "notice info" }, text)),
-    el("p", {}, gettext("Go online to get jobs. The page sends your position only while you are online.")),
+    el(
+      "p",
+      {},
+      state.policy.hasOnlyRides
+        ? gettext("Go online to get rides. The page sends your position only while you are online.")
+        : gettext("Go online to get jobs. The page sends your position only while you are online."),
+    ),
     el(
       "fieldset",
       {},
@@ -212,20 +221,31 @@ const show = (id, ...parts) =>
 
 const warning = (text) => [text, null, () => el("p", { class: "notice warn" }, text)];
 
+const isOld = ({ time }) => localDate(time) !== localDate(shift.now());
+
 const noticeCard = ({ text, tone, time, decisionId }) =>
   el(
     "div",
     { class: `notice title ${tone}` },
     el(
       "p",
-      {},
+      { class: "lines" },
       text,
-      " ",
-      el("time", { class: "quiet" }, moment(time, false)),
+      " · ",
+      el("time", { class: "quiet" }, shortTime(timestamp(time))),
       " ",
       decisionId && el("a", { href: inMarket("/me") }, gettext("Details")),
     ),
     iconButton("close", gettext("Close"), () => shift.dismiss(text)),
+  );
+
+/** Create one line that opens further notices. */
+const oldNotices = (notices) =>
+  el(
+    "details",
+    { class: "stack" },
+    el("summary", {}, ngettext("{count} earlier notice", "{count} earlier notices", notices.length)),
+    ...notices.map(noticeCard),
   );
 
 /**
@@ -251,7 +271,12 @@ const stuckReports = () => outbox.entries.filter((entry) => entry.method && outb
 
 function drawAlerts(isOnline) {
   const isStale = state.work.livePosition?.stale && !link.isAway;
-  const [newest, ...older] = state.notices.map((notice) => [notice.text, notice, () => noticeCard(notice)]);
+  // A refused report needs a call, so it stays in sight. Between shifts, one other notice is enough.
+  const shown = state.notices.filter(
+    (notice, index) => notice.tone === "bad" || (!isOld(notice) && (shift.isOnline() || !index)),
+  );
+  const old = state.notices.filter((notice) => !shown.includes(notice));
+  const [newest, ...older] = shown.map((notice) => [notice.text, notice, () => noticeCard(notice)]);
   show(
     "alerts",
     ...outbox.entries
@@ -264,7 +289,13 @@ function drawAlerts(isOnline) {
         ? warning(device.place.problem)
         : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
     isOnline && isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
-    isOnline && shift.isClosing() && warning(gettext("Your shift ends with your last job.")),
+    isOnline &&
+      shift.isClosing() &&
+      warning(
+        state.policy.hasOnlyRides
+          ? gettext("Your shift ends with your last ride.")
+          : gettext("Your shift ends with your last job."),
+      ),
     state.work.quietSince &&
       warning(
         gettext("No sign of work since {time}. If your shift is over, go offline.", {
@@ -272,6 +303,7 @@ function drawAlerts(isOnline) {
         }),
       ),
     ...older,
+    old.length > 0 && ["old", old, () => oldNotices(old)],
   );
   const count = outbox.entries.filter(({ method }) => method).length;
   const waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);

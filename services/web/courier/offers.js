@@ -255,22 +255,22 @@ export function offerCard(offer, hasAnswers) {
 }
 
 /** @param {api.Job} job */
-export function changeCard({ number, change }, hasAnswers) {
+export function changeCard({ number, kind, change }, hasAnswers) {
   const { before, after, expireTime } = change;
   const cash = sum(change.stops.filter(isOpen).map((stop) => minorUnits(stop.collectMinorUnits)));
   /** @param {api.JobTerms} terms */
   const trip = (terms) => leg(terms.tripDistanceMetres, terms.tripDuration);
   return question(
-    gettext("The client wants to change job #{number}", { number }),
+    isRide({ kind })
+      ? gettext("The client wants to change ride #{number}", { number })
+      : gettext("The client wants to change job #{number}", { number }),
     expireTime,
     change.releasesCourier ? "" : payText(after.pay.total),
     change.releasesCourier &&
       el(
         "p",
         { class: "notice warn" },
-        isHourly()
-          ? gettext("If you accept, you hand the job back.")
-          : gettext("If you accept, you give up the job unpaid."),
+        isHourly() ? gettext("If you accept, you hand it back.") : gettext("If you accept, you give it up unpaid."),
       ),
     ...(hasAnswers ? answersInCard(change) : []),
     factList([
@@ -288,10 +288,11 @@ export function changeCard({ number, change }, hasAnswers) {
 /** @param {api.Offer} offer */
 export function reservationOfferCard(offer) {
   const [job] = offer.jobs;
+  const time = shortTime(job.pickupAfter ?? offer.makeTime);
   // There can be many of these offers, so each opens its map only on request.
   const showMap = button(gettext("Show on the map"), () => showMap.replaceWith(offerMap([job])), { icon: "pin" });
   return question(
-    gettext("Reserve a job for {time}?", { time: shortTime(job.pickupAfter ?? offer.makeTime) }),
+    isRide(job) ? gettext("Reserve a ride for {time}?", { time }) : gettext("Reserve a job for {time}?", { time }),
     offer.expireTime,
     payText(offer.pay),
     ...answersInCard(offer),
@@ -311,11 +312,19 @@ export const needsConfirmation = (job) => job.reservation.state === "RESERVATION
 export function reservationCard(job, isBrief = false) {
   const { jobId, number, stops, pay, reservation } = job;
   const problem = errorLine();
-  const title = gettext("Job #{number} at {time}", { number, time: shortTime(duePickupOf(job)) });
-  const giveBack = () =>
-    confirmAction(gettext("Give back"), gettext("Job #{number} then goes to other couriers.", { number }), () =>
-      act("GiveBackReservation", { jobId }),
-    );
+  const time = shortTime(duePickupOf(job));
+  const [title, consequence, warning] = isRide(job)
+    ? [
+        gettext("Ride #{number} at {time}", { number, time }),
+        gettext("Ride #{number} then goes to other drivers.", { number }),
+        gettext("Go online and confirm in time, or the ride goes to other drivers."),
+      ]
+    : [
+        gettext("Job #{number} at {time}", { number, time }),
+        gettext("Job #{number} then goes to other couriers.", { number }),
+        gettext("Go online and confirm in time, or the job goes to other couriers."),
+      ];
+  const giveBack = () => confirmAction(gettext("Give back"), consequence, () => act("GiveBackReservation", { jobId }));
   const status =
     reservation.state === "RESERVATION_STATE_CONFIRMED"
       ? badge(gettext("confirmed"), "good")
@@ -337,7 +346,7 @@ export function reservationCard(job, isBrief = false) {
     { class: `card stack ${isAsked ? "question" : ""}`, "aria-label": title },
     heading,
     isBrief ? el("p", { class: "quiet" }, stopName(stops[0]).line) : el("ol", { class: "steps" }, pickup, dropoff),
-    isAsked && !isBrief && el("p", {}, gettext("Go online and confirm in time, or the job goes to other couriers.")),
+    isAsked && !isBrief && el("p", {}, warning),
     problem,
     buttons,
   );

@@ -75,7 +75,7 @@ function draw(isOn) {
         ),
       ]
     : [
-        el("p", { class: "notice" }, gettext("Without alerts, you miss jobs while the phone is locked.")),
+        el("p", { class: "notice" }, gettext("Without alerts, you miss work while the phone is locked.")),
         isSupported && action(gettext("Turn on alerts"), turnOn),
         !/Android/.test(navigator.userAgent) && el("p", { class: "quiet" }, help),
       ];

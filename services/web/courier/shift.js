@@ -1,5 +1,6 @@
 // The courier's work as the page shows it: the server's last state, the reports that wait on top of it, and notices.
 // GetCourier is the one source of that state. The stream says when to call it again, and brings the notices.
+import { describeChange } from "/assets/courier/changes.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { cashHeld } from "/assets/shared/accounts.js";
 import { ask, loadMarket, marketInAddress, RETRY_MS, showConnection, stream } from "/assets/shared/calls.js";
@@ -280,8 +281,7 @@ async function showNotice({ text, decisionId, device, waitingReportJobId: jobId 
     ? gettext("Your report about job {job} waits for the desk, because the job had changed or left you.", { job })
     : text;
   const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
-  if (sentence === "A client has changed one of your jobs. Check your stops.")
-    return notify(gettext("A client has changed one of your jobs. Check your stops."), "warn");
+  if (sentence.startsWith("A client has changed one of your jobs.")) return; // showChanges says what has changed
   if (sentence === "You are offline now.") return; // showLosses says it, unless the courier has asked for it
   const readable = sentence.replace(/ To [^.]*call ContestDecision\.$/, "");
   notify(readable, "info", decisionId);
@@ -300,14 +300,20 @@ function showClosed({ outcome }) {
     );
   if (outcome === "OFFER_OUTCOME_WITHDRAWN" && isOnline())
     notify(isHourly() ? gettext("A job is no longer assigned to you.") : gettext("An offer was withdrawn."));
-  if (outcome === "OFFER_OUTCOME_TAKEN") notify(gettext("Another courier has accepted the offer first."));
+  if (outcome === "OFFER_OUTCOME_TAKEN") notify(gettext("Somebody else has accepted the offer first."));
 }
 
 /** @param {api.Job} job */
-const lossOf = ({ jobId, number }) =>
-  cancelled.has(jobId)
-    ? gettext("Job #{number} was cancelled.", { number })
+function lossOf(job) {
+  const { jobId, number } = job;
+  if (cancelled.has(jobId))
+    return isRide(job)
+      ? gettext("Ride #{number} was cancelled.", { number })
+      : gettext("Job #{number} was cancelled.", { number });
+  return isRide(job)
+    ? gettext("Ride #{number} is no longer on your route.", { number })
     : gettext("Job #{number} is no longer on your route.", { number });
+}
 
 /**
  * Remember that a job is cancelled. If GetCourier was faster than the stream, correct the notice of its loss.
@@ -325,7 +331,7 @@ function noteCancelled(job) {
  */
 function showLosses(work, sent) {
   const hasSentEnd = sent.some(({ method }) => method === "GoOffline");
-  for (const { jobId, number } of state.work?.jobs ?? []) {
+  for (const { jobId, number, kind } of state.work?.jobs ?? []) {
     if (
       hasSentEnd ||
       work.meetings?.some((meeting) => meeting.jobId === jobId) ||
@@ -333,10 +339,20 @@ function showLosses(work, sent) {
       sent.some((entry) => entry.jobId === jobId && entry.effect === "ends job")
     )
       continue;
-    notify(lossOf({ jobId, number }), "warn");
+    notify(lossOf({ jobId, number, kind }), "warn");
   }
   if (isOnShift() && !isClosing() && work.courier?.state === "COURIER_STATE_OFFLINE")
-    notify(gettext("Your shift has ended. Go online to get jobs again."), "warn");
+    notify(gettext("Your shift has ended. Go online to work again."), "warn");
+}
+
+/** @param {api.GetCourierResponse} work */
+function showChanges({ jobs = [], reservedJobs = [] }) {
+  const known = [...(state.work?.jobs ?? []), ...(state.work?.reservedJobs ?? [])];
+  for (const job of [...jobs, ...reservedJobs]) {
+    const old = known.find(({ jobId }) => jobId === job.jobId);
+    const text = old && describeChange(old, job);
+    if (text) notify(text, "warn");
+  }
 }
 
 function showRefusal({ hasWrongCode, label, method }, problem) {
@@ -405,12 +421,13 @@ let policyDate = "";
 /** Read what the page needs of the policy, when it opens and once a day. */
 async function readPolicy() {
   if (policyDate === localDate(now())) return;
-  const { capacities = [], timeZone, jobs, payments, expenses, ratings } = await loadMarket();
+  const { capacities = [], fares, timeZone, jobs, payments, expenses, ratings } = await loadMarket();
   state.policy = {
     vehicles: capacities.map(({ vehicleType }) => vehicleType),
     timeZone: timeZone || "UTC",
     currency: market.currency,
     expenses,
+    hasOnlyRides: fares.every(isRide),
     hasRatings: Boolean(ratings),
     hasNoShows: Boolean(jobs.noShowAfter),
     hasTaximeter: Boolean(payments?.taximeter),
@@ -426,6 +443,7 @@ async function readState() {
   const rides = [...(work.jobs ?? []), ...(work.reservedJobs ?? [])].filter(isRide);
   await Promise.all([labelHandovers(work.jobs ?? []), ...rides.flatMap(({ stops }) => stops).map(labelStop)]);
   if (!isWatching) showLosses(work, sent);
+  showChanges(work);
   state.work = work;
   market.time = now();
   await outbox.saveState(state, sent);

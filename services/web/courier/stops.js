@@ -288,34 +288,46 @@ function otherEndings(stop) {
 }
 
 /**
+ * Return the failures that a courier can report at a pickup, as failuresAt does.
+ * @param {DescribedStop} stop
+ */
+function failuresAtPickup(stop) {
+  const [cancelled, cannotDo, givenUp] = stop.isRide
+    ? [
+        gettext("The ride is cancelled, if you have waited long enough."),
+        gettext("I cannot do this ride"),
+        gettext("It goes to another driver, and counts as given up."),
+      ]
+    : [
+        gettext("The job is cancelled, if you have waited long enough."),
+        gettext("I cannot do this job"),
+        gettext("It goes to another courier, and counts as given up."),
+      ];
+  return [
+    state.policy.hasNoShows && stop.hasArrived && [gettext("Nobody came"), cancelled, "NO_SHOW", "ends job"],
+    [
+      cannotDo,
+      isHourly() ? gettext("You hand it back. It does not count against you.") : givenUp,
+      "FAILED",
+      "ends job",
+    ],
+  ];
+}
+
+/**
  * Return the failures that a courier can report at a stop: [label, consequence, step, effect, more fields of the
  * report].
  * @param {DescribedStop} stop
  */
 function failuresAt(stop) {
-  if (stop.isPickup) {
-    const noShow = [
-      gettext("Nobody came"),
-      gettext("The job is cancelled, if you have waited long enough."),
-      "NO_SHOW",
-      "ends job",
-    ];
-    const givenUp = stop.isRide
-      ? gettext("It goes to another driver, and counts as given up.")
-      : gettext("It goes to another courier, and counts as given up.");
-    return [
-      state.policy.hasNoShows && stop.hasArrived && noShow,
-      [
-        gettext("I cannot do this job"),
-        isHourly() ? gettext("You hand it back. It does not count against you.") : givenUp,
-        "FAILED",
-        "ends job",
-      ],
-    ];
-  }
+  if (stop.isPickup) return failuresAtPickup(stop);
+
   const canFail = stop.purpose !== HANDOVER;
-  const leaveOut = [gettext("I cannot serve this stop"), gettext("The job goes on without it."), "FAILED", "ends stop"];
-  const giveUp = (consequence) => [gettext("I cannot finish this job"), consequence, "FAILED", "ends job", WHOLE_JOB];
+  const [goesOn, cannotFinish] = stop.isRide
+    ? [gettext("The ride goes on without it."), gettext("I cannot finish this ride")]
+    : [gettext("The job goes on without it."), gettext("I cannot finish this job")];
+  const leaveOut = [gettext("I cannot serve this stop"), goesOn, "FAILED", "ends stop"];
+  const giveUp = (consequence) => [cannotFinish, consequence, "FAILED", "ends job", WHOLE_JOB];
   if (stop.isRide)
     return [
       canFail && !stop.isLast && leaveOut,
@@ -386,7 +398,11 @@ function askForFailure(stop) {
     el("button", { class: "primary large" }, gettext("Report")),
     !stop.cash && stop.hasArrived && button(gettext("The stop is done, but with cash"), served),
   );
-  const dialog = openDialog(gettext("A problem with job #{number}", { number: stop.job.number }), form, "narrow");
+  const { number } = stop.job;
+  const title = stop.isRide
+    ? gettext("A problem with ride #{number}", { number })
+    : gettext("A problem with job #{number}", { number });
+  const dialog = openDialog(title, form, "narrow");
 }
 
 function askForFailedJob(visit) {

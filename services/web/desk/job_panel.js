@@ -138,11 +138,13 @@ export function pendingFacts({ reservation, change }, subject = "") {
   const named = (text) => text && el("span", {}, ...joined(subject, text));
   const asked =
     change?.state === "JOB_CHANGE_STATE_ASKED" &&
-    gettext("can answer until {time}, pay {after} instead of {before}", {
-      time: shortTime(change.expireTime),
-      after: moneyOf(change.after.pay.total),
-      before: moneyOf(change.before.pay.total),
-    });
+    (change.payDifferenceMinorUnits
+      ? gettext("can answer until {time}, pay {after} instead of {before}", {
+          time: shortTime(change.expireTime),
+          after: moneyOf(change.after.pay.total),
+          before: moneyOf(change.before.pay.total),
+        })
+      : gettext("can answer until {time}, for the same pay", { time: shortTime(change.expireTime) }));
   return [
     [gettext("reservation"), named(status)],
     [gettext("pending change"), named(asked)],
@@ -254,14 +256,15 @@ function courierPart(job, candidates) {
  * What a job costs and pays: as agreed, and after its end as the ledger has it.
  * @param {api.Job} job
  */
-function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp }) {
+function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp, paidByHour }) {
   const text = (amount) => money(amount, currencyOf(fare?.total));
   const ifAny = (amount) => amount && text(amount);
   const ended = endTime && booked; // after a handover, a job in progress has booked the first courier's pay
+  const jobPay = ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total);
   const isOtherFare = ended && fare && text(ended.fareMinorUnits) !== moneyOf(fare.total);
   return [
     [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
-    [gettext("pay"), ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
+    [gettext("pay"), paidByHour ? (ifAny(booked?.payMinorUnits) ?? gettext("by the hour")) : jobPay],
     [gettext("calculated fare"), isOtherFare && moneyOf(fare.total)],
     [gettext("fare for follow-ups"), ifAny(followUp?.fareMinorUnits)],
     [gettext("expenses"), ifAny(sum(expenses.map((expense) => minorUnits(expense.minorUnits))))],

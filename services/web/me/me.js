@@ -381,7 +381,7 @@ async function loadMeasures() {
   $("floor").textContent = [
     ...(guarantees?.length ? guarantees : [gettext("The policy guarantees no pay beyond the price of each job.")]),
     comparison,
-    added,
+    topUp?.minorUnits && added,
   ]
     .filter(Boolean)
     .join(" ");
@@ -434,7 +434,8 @@ me = viewer.person_id;
 await Promise.allSettled([ask("PeopleService/GetProfile", { personId: me }), loadMarket()]); // for the name and the rides
 $("riders").hidden = viewer.role !== "courier" || !market.hasRides;
 $("worker-name").textContent = nameOf(me);
-$("waiting").hidden = viewer.role !== "courier";
+for (const part of document.querySelectorAll("[data-work]")) part.toggleAttribute("hidden", viewer.role !== "courier");
+if (viewer.role !== "courier") document.querySelector("h1").firstChild.textContent = `${gettext("My data")} `;
 if (viewer.role === "courier")
   document
     .querySelector(".bar")

@@ -191,11 +191,14 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
     [
       [gettext("Fares"), clients.work],
       [gettext("Tax included"), clients.tax],
-      [gettext("Pay"), couriers.work],
+      hourly && [gettext("Gross wages"), sum(wages.map(({ grossMinorUnits }) => minorUnits(grossMinorUnits)))],
+      (couriers.work || !hourly) && [gettext("Pay"), couriers.work],
       [gettext("Cash taken by couriers"), cash.total],
       [gettext("Left to collect"), sum(due.filter((amount) => amount > 0n))],
       [gettext("Left to pay out"), -sum(due.filter((amount) => amount < 0n))],
-    ].map(([name, amount]) => [name, amountText(amount)]),
+    ]
+      .filter(Boolean)
+      .map(([name, amount]) => [name, amountText(amount)]),
   );
   return [
     notice,

@@ -246,7 +246,7 @@ function factsOf(job) {
     [gettext("Party"), isRide && describeLoad(job.stops[0].loaded)],
     [priceLabel(job.kind, policy), !(isRide && hasEnded) && priceOf(job)],
     [gettext("Payment"), isRide && (job.paysCash ? gettext("In the car") : gettext("On account"))],
-    [words.promise, !(isRide && hasEnded) && shortTime(job.promiseTime)],
+    [words.promise, !hasEnded && shortTime(job.promiseTime)],
     [gettext("Ready at"), shortTime(job.readyTime)],
     [gettext("Expected to be ready at about"), isEstimated && shortTime(job.estimatedReadyTime)],
     [gettext("Cash to collect"), collectMinorUnits && money(collectMinorUnits, market.currency)],

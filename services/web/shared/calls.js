@@ -3,7 +3,7 @@
 import { $ } from "/assets/shared/elements.js";
 import { useTimeZone } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
-import { market } from "/assets/shared/money.js";
+import { market, money } from "/assets/shared/money.js";
 import { learn, withNames } from "/assets/shared/names.js";
 
 // The parameter of an address that names a market.
@@ -115,6 +115,22 @@ export async function loadZones() {
   return JSON.parse(geojson || "{}");
 }
 
+// The path of a field before what is wrong with it, such as "adjustment.minor_units: must be at most 500".
+const VIOLATION =
+  /(^(?:the request has invalid fields: )?|; )(?:[\w[\]]+\.)*([a-z_]+)(?:\[\d+\])?: ((?:must|is|has|takes|can|fits)[^;]*)/g;
+
+/** Return an error of the server with words in place of the paths of fields, and with money in place of minor units. */
+export function inPlainWords(error) {
+  return error.replace(VIOLATION, (_all, before, name, problem) => {
+    const isAmount = name.endsWith("minor_units");
+    const words = isAmount ? gettext("Amount") : name[0].toUpperCase() + name.slice(1).replaceAll("_", " ");
+    const limits = isAmount
+      ? problem.replace(/(?<= )-?\d+(?= and | to |$)/g, (limit) => money(limit, market.currency))
+      : problem;
+    return `${before === "; " ? before : ""}${words}: ${limits}`;
+  });
+}
+
 /**
  * Return the JSON of a response. If the call failed, throws an Error with the server's message, `status` (HTTP), `code`
  * and `details` (Connect).
@@ -129,6 +145,9 @@ export async function readResponse(response) {
   }
   if (response.status === 401) checkViewer();
   await withNames({ body }, ask);
+  // The author of a policy needs the paths of its fields.
+  if (body.message && !response.url.includes("Policy")) body.message = inPlainWords(body.message);
+  for (const result of body.results ?? []) result.error &&= inPlainWords(result.error);
   // A proxy or the sign-in of a public network can send its own page with the status 200.
   if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))
     throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {

@@ -1,5 +1,5 @@
 // Amounts of money: minor units as BigInt, with the decimal places of the currency, which the server sends.
-import { gettext, locale } from "/assets/shared/language.js";
+import { gettext, language } from "/assets/shared/language.js";
 
 /**
  * The currency of a Money message: its ISO 4217 code and its number of decimal places.
@@ -49,7 +49,11 @@ function format({ code, digits }, short) {
       maximumFractionDigits: digits,
       trailingZeroDisplay: short ? "stripIfInteger" : "auto",
     };
-    formats.set(key, new Intl.NumberFormat(locale, code ? { style: "currency", currency: code, ...options } : options));
+    // Without the browser's region, so that an amount looks the same as in the sentences of the server.
+    formats.set(
+      key,
+      new Intl.NumberFormat(language, code ? { style: "currency", currency: code, ...options } : options),
+    );
   }
   return formats.get(key);
 }

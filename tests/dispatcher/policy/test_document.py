@@ -57,7 +57,7 @@ def test_the_difference_lists_exactly_the_changed_parameters() -> None:
 
 
 def test_money_has_the_units_of_its_currency() -> None:
-    assert [money.format_money(1240, code) for code in ("USD", "JPY", "KWD")] == ["$12.40", "¥1,240", "KWD1.240"]
+    assert [money.format_money(1240, code) for code in ("USD", "JPY", "KWD")] == ["$12.40", "¥1,240", "KWD\u00a01.240"]
     assert money.format_money(-5, "USD") == "-$0.05"
 
 

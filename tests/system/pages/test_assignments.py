@@ -8,7 +8,7 @@ import pytest
 from playwright.async_api import Browser, Page, expect
 
 from gig.client import delivery, place
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.job_service_pb2 import ChangeJobRequest, PlaceJobRequest, QuoteChangeRequest
 from tests.support.browser import check_accessible
 from tests.system.pages.desk import Desk, running_desk
 from tests.system.pages.phone import phone_with
@@ -44,7 +44,7 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
     async with phone_with(browser, link, SHOP) as phone:
         await phone.go_online("Bicycle")
         spec = delivery(place(*SHOP, "Bookshop"), place(48.21, 16.38, "1 Ring Road"))
-        await desk.olu.call(PlaceJobRequest(client_id="books", spec=spec))
+        job = (await desk.olu.call(PlaceJobRequest(client_id="books", spec=spec))).job
         needs = screen.locator("[data-group=attention]")
         await expect(needs).to_contain_text("Proposed: Bo Lind")
         await needs.get_by_role("link", name="Ring Road").click()
@@ -65,3 +65,11 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
         await phone.tap(phone.button("Confirm"))
         await expect(phone.stop).to_contain_text("Bookshop")
         await expect(phone.page.get_by_text("As the market proposed")).to_have_count(0)
+
+        spec.dropoff.CopyFrom(place(48.22, 16.38, "9 Park Lane"))
+        spec.collect_minor_units = 1250
+        about = {"client_id": "books", "job_id": job.job_id}
+        change = (await desk.olu.call(QuoteChangeRequest(**about, spec=spec))).change
+        await desk.olu.call(ChangeJobRequest(**about, change_id=change.change_id, accept_late=True))
+        await expect(phone.alerts).to_contain_text("Drop-off: 1 Ring Road → 9 Park Lane")
+        await expect(phone.alerts).to_contain_text("Cash to collect: – → $12.50")

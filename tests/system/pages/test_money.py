@@ -37,6 +37,24 @@ async def test_page_and_terminal_show_the_same_number_for_every_currency(demo: D
     expected = [number(money.format_money(amount, code)) for amount, code in cases]
     assert [number(text) for text in shown] == expected
 
+    usual = [(985, code) for code in ("CHF", "SEK", "KWD", "XOF", "EUR", "USD", "CAD", "JPY", "ILS")]
+    shown = await seen.page.evaluate(SHOWN, [[amount, code, get_currency_digits(code)] for amount, code in usual])
+    assert shown == [money.format_money(*case) for case in usual]
+
+
+async def test_an_error_on_a_page_has_no_path_of_a_field_and_no_minor_units(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me")
+    shown = await seen.page.evaluate(
+        """async (error) => {
+          const { market } = await import("/assets/shared/money.js");
+          const { inPlainWords } = await import("/assets/shared/calls.js");
+          market.currency = { code: "USD", digits: 2 };
+          return inPlainWords(error);
+        }""",
+        "the request has invalid fields: periods[0].part_minor_units: must be from 1 to 500; end_time: is required",
+    )
+    assert shown == "Amount: must be from $0.01 to $5.00; End time: is required"
+
 
 async def test_pages_write_each_unit_of_measures_as_the_terminal_does(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me")

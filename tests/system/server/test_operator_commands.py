@@ -165,7 +165,7 @@ async def test_open_accounts_are_listed_settled_and_released(server, jobs, conne
     settle = partial(call, server, "OperationsService/SettleAccount", reason="asked for")
     hand_in = partial(settle, account="ACCOUNT_COURIER_CASH", direction="PAYMENT_DIRECTION_PERSON_PAYS")
     pay_out = partial(settle, account="ACCOUNT_CLIENT_CASH", direction="PAYMENT_DIRECTION_PLATFORM_PAYS")
-    with pytest.raises(RuntimeError, match=r"minor_units: must be at most 9000 \(\$90.00\): no more is open"):
+    with pytest.raises(RuntimeError, match=r"minor_units: must be at most \$90.00: no more is open"):
         await hand_in(person_id=bo.courier_id, minor_units=9100, reference="R-1")
     settled = await hand_in(person_id=bo.courier_id, minor_units=4000, reference="R-1")
     assert settled["account"]["balance"]["minor_units"] == "-5000"

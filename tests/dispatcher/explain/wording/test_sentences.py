@@ -50,7 +50,7 @@ def plain(text: str) -> str:
         (quantities.format_rate, (58_300, "USD"), "$0.583", "0,583 $"),
         (quantities.format_rate, (1_500, "JPY"), "¥1.5", "1,5 ¥"),
         (quantities.format_amount, (300, "CAD"), "CA$3.00", "3,00 CA$"),
-        (quantities.format_amount, (1250, "KWD"), "KWD1.250", "1,250 KWD"),
+        (quantities.format_amount, (1250, "KWD"), "KWD\u00a01.250", "1,250 KWD"),
         (quantities.format_amount, (500, "JPY"), "¥500", "500 ¥"),
         (quantities.format_exact_km, (4720,), "4.72 km", "4,72 km"),
         (quantities.format_exact_km, (10_000,), "10 km", "10 km"),

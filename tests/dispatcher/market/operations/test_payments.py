@@ -81,7 +81,7 @@ def test_a_client_gets_back_at_most_what_they_paid_and_the_courier_keeps_the_pay
     paid = served.job().money.fare_minor_units + 200
     pay = served.job().money.pay_minor_units
     refund(served, 150)
-    with pytest.raises(InvalidField, match=f"at most {paid - 150} "):
+    with pytest.raises(InvalidField, match=rf"at most \${(paid - 150) / 100:.2f}:"):
         refund(served, paid)
     refund(served)
     money = served.job().money

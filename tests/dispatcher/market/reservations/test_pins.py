@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import date
 
 import pytest
@@ -11,6 +12,8 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import find_decisions
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -67,6 +70,23 @@ def pin(harness: MarketHarness, job_ids: list[str], mode: int = AGREED) -> None:
 
 def pinned(harness: MarketHarness) -> set[str]:
     return {job.job_id for job in queries.reserved_jobs(harness.market, "bo")}
+
+
+@pytest.mark.parametrize("mode", [AGREED, OFFER])
+def test_no_sentence_about_the_jobs_of_an_employee_has_an_amount_of_zero_or_an_empty_list(mode: int) -> None:
+    harness = market()
+    pin(harness, [parcel(harness, "planned", 1000)], mode)
+    harness.assign()
+    for job_id in "job", "planned":
+        harness.do(Command(CancelJobRequest(client_id="ann", job_id=job_id)))
+
+    rules = queries.policy(harness.market)
+    decisions = (
+        explain(event, key.decision_id, key.person_id, rules) for event in harness.log for key in find_decisions(event)
+    )
+    sentences = [decision.sentence for decision in decisions]
+    assert sentences.count("You are paid by the hour, so this job has no pay of its own.") == 2
+    assert not [sentence for sentence in sentences if re.search(r"\$0\.00|: \.", sentence)]
 
 
 def awaiting(harness: MarketHarness) -> list[str]:
