@@ -16,6 +16,7 @@ import zipfile
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 from typing import IO, BinaryIO, cast
 
@@ -26,12 +27,12 @@ from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import DATABASE_ERRORS, query, transaction
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
-from services.addresses.parsing import split_country
+from services.addresses.neighbours import House
+from services.addresses.parsing import parse_city, split_country
 from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate, compare_words
 from services.addresses.words import (
     FILLERS,
     STREET_TYPES,
-    extract_digits,
     find_compounds,
     find_postcodes,
     get_synonyms,
@@ -50,7 +51,7 @@ TABLES = {
     "address_word": ("word",),
 }
 # The version of ``to_terms``. With a new one, each server builds its index again from the same file.
-TERMS_VERSION = 2
+TERMS_VERSION = 3
 # Wall seconds until a failed load begins again.
 RETRY_S = 10.0
 # Wall seconds for each statement of a load.
@@ -144,7 +145,7 @@ class AddressIndex:
     async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:
         """Return the streets, houses and places that have all words of a text.
 
-        If there are none, accept those that lack one word, or that match only the part with the house number.
+        If there are none, accept those that lack one word, or that have only the word beside a number.
         """
         words = to_terms(text)
         if not words:
@@ -163,6 +164,7 @@ class AddressIndex:
 
         name_query = _join_with_or(tsqueries.values())
         full_name_query = _join_with_or(tsqueries.get(word, "") for word in (whole_text, *compound_spans)) or None
+        tsqueries |= {word: f"'{word}'" for word in words if word.isdigit() and word != whole_text}
         typed_words = words + split_words(text)
         latitude, longitude = focus or (None, None)
 
@@ -172,7 +174,7 @@ class AddressIndex:
                 other_words = [word for word in required_words if word not in words[span]]
                 spellings.append([compound, *other_words])
 
-        for phrases in _plan_searches(text, spellings, tsqueries):
+        for phrases in _plan_searches(words, spellings, tsqueries):
             phrase_queries = [_join_with_and(tsqueries[word] for word in phrase) for phrase in phrases]
             words_query = _join_with_or([*phrase_queries, tsqueries[whole_text]])
             if not words_query:
@@ -197,11 +199,11 @@ class AddressIndex:
         for postcode in postcodes:
             rows = await self._fetch("postcode_areas", index_id, postcode)
             if rows:
-                cities[postcode] = {_parse_city(row["part"]) for row in rows}
+                cities[postcode] = {parse_city(row["part"]) for row in rows}
 
         results = []
         for candidate in candidates:
-            city_postcodes = {postcode: _parse_city(candidate.area) in names for postcode, names in cities.items()}
+            city_postcodes = {postcode: parse_city(candidate.area) in names for postcode, names in cities.items()}
             results.append(replace(candidate, city_postcodes=city_postcodes))
         return results
 
@@ -293,39 +295,38 @@ def _build_table_files(archive: zipfile.ZipFile) -> dict[str, IO[bytes]]:
     }
 
 
-def _plan_searches(text: str, spellings: list[list[str]], tsqueries: dict[str, str]) -> Iterator[list[list[str]]]:
+def _plan_searches(
+    words: list[str], spellings: list[list[str]], tsqueries: dict[str, str]
+) -> Iterator[list[list[str]]]:
     """Yield the phrases of a strict search, then those of a looser one. A result has all words of one phrase.
 
     Args:
-        text: The text to search for.
+        words: The terms of the text.
         spellings: Its required words: first as they are typed, then with each compound that the index knows.
         tsqueries: The tsquery of each word. It is empty if the word is unknown.
     """
     phrases = [[word for word in spelling if tsqueries[word]] for spelling in spellings]
     shorter_phrases = [phrase[:index] + phrase[index + 1 :] for phrase in phrases for index in range(len(phrase))]
-    numbered_parts = [_select_required_words(to_terms(part)) for part in text.split(",") if extract_digits(part)]
-    streets = [words for words in numbered_parts if words and all(map(tsqueries.get, words))]
+
+    # Whatever else a text says, a word of the street's name stands beside the house number.
+    main_words = [word for word in words if word in tsqueries and word not in STREET_TYPES | FILLERS]
+    streets = [[after] for before, after in pairwise(main_words) if before.isdigit()]
+    streets += [[before] for before, after in pairwise(main_words) if after.isdigit() and not find_postcodes([after])]
+    streets += [spelling[:1] for spelling in spellings[1:] if streets]
 
     def is_specific(phrase: list[str]) -> bool:
-        if phrase in spellings or phrase in streets:
-            return True
         # A shortened phrase must keep at least half of the words, and not only street types such as "road".
-        return 2 * len(phrase) >= len(spellings[0]) and not STREET_TYPES.issuperset(phrase)
+        return phrase in spellings or (2 * len(phrase) >= len(spellings[0]) and not STREET_TYPES.issuperset(phrase))
 
-    yield [phrase for phrase in phrases if is_specific(phrase)]
-    yield [phrase for phrase in shorter_phrases + streets if is_specific(phrase)]
+    # If a word is unknown, others may be part of a note too, and match only a part of the street by chance.
+    yield [phrase for phrase in phrases if phrase in spellings or (is_specific(phrase) and not streets)]
+    yield [*filter(is_specific, phrases + shorter_phrases), *(street for street in streets if tsqueries[street[0]])]
 
 
 def _select_required_words(words: list[str]) -> list[str]:
     """Return the words without fillers and parts of a house number or postcode, which no name needs to have."""
     optional_words = FILLERS | NUMBER_SUFFIXES
     return [word for word in dict.fromkeys(words) if len(word) > 1 and word.isalpha() and word not in optional_words]
-
-
-def _parse_city(area: str) -> str:
-    """Return the city at the end of an area, without its postcode."""
-    last_part = area.rpartition(", ")[2]
-    return join_words([term for term in to_terms(last_part) if term.isalpha()])
 
 
 def _join_with_or(terms: Iterable[str]) -> str:
@@ -345,4 +346,5 @@ def _to_candidate(row: asyncpg.Record) -> Candidate:
         area=row["area"],
         context=row["context"],
         point=(position.x, position.y),
+        houses=[House(number, area, (point.x, point.y)) for number, area, point in row.get("houses") or ()],
     )

@@ -1,21 +1,34 @@
 """Compare a text with the candidates of an index or geocoder: order them, and decide whether one is a clear match.
 
-A term of the text is "explained" if it matches the candidate's name, number, postcode, city or country. Other terms
-contradict the candidate. A match is clear only without a contradiction, and if no other place fits about as well.
+A term of the text is "explained" if it matches the candidate's name, number, postcode, city or country. If street,
+number and city are explained, the other terms are a note for the courier. Otherwise they contradict the candidate.
+A match is clear only without a contradiction, and if no other place fits about as well.
 """
 
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from enum import IntEnum
+from itertools import pairwise
 from typing import Protocol
 
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
-from services.addresses.parsing import expand_house_range, find_country_code, find_house_number, split_country
+from services.addresses.neighbours import House, estimate_house
+from services.addresses.parsing import (
+    expand_house_range,
+    find_country_code,
+    find_house_number,
+    parse_city,
+    split_country,
+    split_doors,
+    split_rest,
+)
 from services.addresses.words import (
     FILLERS,
     STREET_TYPES,
@@ -39,11 +52,13 @@ FILLER_COST = 0.05
 IN_RANGE_COST = 0.05
 IN_AREA_COST = 0.1
 OMITTED_TYPE_COST = 0.2
+DOOR_COST = 0.2
 UNFINISHED_COST = 0.25
 UNKNOWN_POSTCODE_COST = 0.3
 OMITTED_WORD_COST = 0.35
 IN_CONTEXT_COST = 0.5
 TYPO_COST = 0.5
+NOTE_WORD_COST = 0.5
 OTHER_NUMBER_COST = 1.0
 UNKNOWN_WORD_COST = 2.0
 # It is close to UNKNOWN_POSTCODE_COST, so that a postcode that the map lacks never decides between two cities.
@@ -70,11 +85,27 @@ SAME_STREET_M = 1500.0
 ROUGH_STREET_M = 200.0
 # The most houses of a written range that count as one building. "3-120" is more likely flat 3 of house 120.
 MAX_RANGE_HOUSES = 6
+# The length of the code of a state or canton.
+REGION_LETTERS = 2
+# Countries in which 3/46 is door 3 of house 46.
+DOOR_FIRST_COUNTRIES = ("AU", "NZ")
 # The limit of Place.label.
 MAX_LABEL_LENGTH = 200
 
 # The cost of a difference, and whether it is minor, so that a clear match allows it.
 Difference = tuple[float, bool]
+
+
+class Location(IntEnum):
+    """How much the map says about the position of a match. Of matches that fit equally well, the lowest counts."""
+
+    EXACT = 0
+    # The map lacks the house, and has houses with similar numbers.
+    BY_NEIGHBOURS = 1
+    # The number is far from all that the street has, or only an adjoining street of the same name has it.
+    DOUBTFUL = 2
+    # The map has no house in the street.
+    STREET_ONLY = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,6 +117,7 @@ class Candidate:
         area: The end of its label, such as postcode and city.
         context: Other words that people may add, such as the nearest city and the country.
         city_postcodes: For each postcode of the text that the source knows, whether the city has it.
+        houses: The houses of a street, as far as the source knows them.
     """
 
     kind: job_service_pb.AddressKind.ValueType
@@ -95,6 +127,7 @@ class Candidate:
     context: str
     point: Point
     city_postcodes: Mapping[str, bool] = field(default_factory=dict)
+    houses: Sequence[House] = ()
 
     @property
     def lacks_house(self) -> bool:
@@ -148,7 +181,7 @@ class Match:
     Attributes:
         fits: Whether the text names the candidate in full, and nothing contradicts it.
         is_plausible: Whether it is similar enough to suggest when no match is clear.
-        note: A name before the address, such as a firm.
+        note: The rest of the text, such as a firm or a door.
         is_served: Whether it lies in the service area.
         focus_m: Its distance from the focus, or 0 without one.
     """
@@ -158,11 +191,15 @@ class Match:
     fits: bool
     is_plausible: bool = True
     note: str = ""
+    location: Location = Location.EXACT
     is_served: bool = True
     focus_m: float = 0.0
 
     def metres_to(self, other: Match) -> float:
         return scalar_great_circle_m(*self.candidate.point, *other.candidate.point)
+
+    def is_in_city_of(self, other: Match) -> bool:
+        return parse_city(self.candidate.area) == parse_city(other.candidate.area)
 
 
 def rank_candidates(
@@ -177,13 +214,13 @@ def rank_candidates(
         focus: The position near which results are preferred.
         country: The ISO code of the market's country.
     """
-    matches = []
+    all_matches = []
     for candidate, is_served in zip(candidates, in_service_area, strict=True):
         focus_m = 0.0 if focus is None else scalar_great_circle_m(*focus, *candidate.point)
-        matches.append(replace(match_candidate(text, candidate, country), is_served=is_served, focus_m=focus_m))
+        all_matches.append(replace(match_candidate(text, candidate, country), is_served=is_served, focus_m=focus_m))
 
-    houses = [match.candidate for match in matches if match.candidate.kind == HOUSE]
-    matches = [match for match in matches if not any(_repeats_house(match.candidate, house) for house in houses)]
+    houses = [match for match in all_matches if match.candidate.kind == HOUSE]
+    matches = [_compare_with_houses(match, houses) if match.candidate.lacks_house else match for match in all_matches]
 
     def sort_key(match: Match) -> tuple[float, bool]:
         cost = match.cost + DISTANCE_COST * math.log1p(match.focus_m / 1000)
@@ -193,13 +230,27 @@ def rank_candidates(
             cost += NO_HOUSE_COST
         return cost, match.candidate.kind != LOCALITY
 
-    return sorted(matches, key=sort_key)
+    return sorted(filter(None, matches), key=sort_key)
 
 
-def _repeats_house(street: Candidate, house: Candidate) -> bool:
-    """Return whether a street candidate with the text's house number duplicates the candidate for that house."""
-    is_same = street.lacks_house and (street.names, street.context) == (house.names, house.context)
-    return is_same and to_terms(street.house_number) == to_terms(house.house_number)
+def _compare_with_houses(street: Match, houses: Sequence[Match]) -> Match | None:
+    """Return the match of a street with the text's house number, or None if the map has that house.
+
+    The house can lie in another part of the street, because maps have gaps in streets and cities have borders.
+    """
+    terms = to_terms(f"{street.candidate.names[0]} {street.candidate.house_number}")
+    for house in houses:
+        if to_terms(f"{house.candidate.names[0]} {house.candidate.house_number}") != terms:
+            continue
+
+        signs = [street.metres_to(house) <= SAME_STREET_M, street.is_in_city_of(house)]
+        is_same_street = all(signs) if street.location == Location.BY_NEIGHBOURS else any(signs)
+        fits_as_well = house.fits and house.note == street.note
+        if house.candidate.context == street.candidate.context or (is_same_street and fits_as_well):
+            return None
+        if is_same_street and street.location == Location.STREET_ONLY:
+            street = replace(street, location=Location.DOUBTFUL)
+    return street
 
 
 def find_clear_match(matches: Sequence[Match]) -> Match | None:
@@ -208,10 +259,10 @@ def find_clear_match(matches: Sequence[Match]) -> Match | None:
     contenders = [match for match in matches if match.cost < min_cost + MARGIN]
     contenders = [match for match in contenders if match.is_served] or contenders
 
-    best = min(contenders, key=lambda match: (match.candidate.lacks_house, match.cost), default=None)
-    if best is None or not best.fits or any(_is_rival(other, best) for other in contenders):
+    best = min(contenders, key=lambda match: (match.location, match.cost), default=None)
+    if best is None or not best.fits or best.location == Location.DOUBTFUL:
         return None
-    return best
+    return None if any(_is_rival(other, best) for other in contenders) else best
 
 
 def _is_rival(other: Match, best: Match) -> bool:
@@ -219,9 +270,13 @@ def _is_rival(other: Match, best: Match) -> bool:
 
     Maps lack many houses. So a street without the house competes with a house elsewhere, if it is nearer to the focus.
     """
-    if other.candidate.lacks_house and not best.candidate.lacks_house:
-        return other.candidate.area != best.candidate.area and other.focus_m < best.focus_m
-    return best.metres_to(other) > SAME_PLACE_M
+    if other.location == best.location:
+        return best.metres_to(other) > SAME_PLACE_M
+
+    is_other_street = not other.is_in_city_of(best) or (
+        other.location == Location.BY_NEIGHBOURS and best.metres_to(other) > SAME_STREET_M
+    )
+    return is_other_street and (best.candidate.lacks_house or other.focus_m < best.focus_m)
 
 
 def match_candidate(text: str, candidate: Candidate, country: str = "") -> Match:
@@ -231,11 +286,55 @@ def match_candidate(text: str, candidate: Candidate, country: str = "") -> Match
 
 
 def _match_name(text: str, candidate: Candidate, country: str) -> Match:
+    """Return the match of a text with a candidate that has one name. If all else fits, unknown words are a note."""
+    whole = _explain_text(text, candidate, country)
+    typed = to_terms(text)
+    unknown = {term for term, count in Counter(whole.unknown).items() if count >= typed.count(term)}
+    if not unknown or not whole.number:
+        return whole.match
+    if typed[-1] in unknown and len(typed[-1]) > REGION_LETTERS and split_country(typed)[1]:
+        return whole.match  # it names another country
+
+    localities = _list_localities(candidate)
+    city_ends = {name[-1] for name in localities}
+    address, note = split_rest(text, whole.number, unknown, city_ends, candidate.city_postcodes)
+    rest = _explain_text(address, candidate, country)
+    if rest.unknown or not rest.number:
+        return whole.match
+
+    # The city stands apart from the street. In "Old York Road 5, Leeds", it is not York.
+    before, _, after = address.partition(rest.number)
+    if "," in text.partition(rest.number)[2]:
+        after = after.partition(",")[2]
+    apart = to_terms(f"{before.rstrip(', ').rpartition(',')[0]} {after}")
+    spare = Counter(to_terms(address)) - Counter(to_terms(candidate.names[0]))
+    if not any(compare_words(term, name[0], False) for term in apart if term in spare for name in localities):
+        return whole.match
+
+    cost = rest.match.cost + NOTE_WORD_COST * len(to_terms(note))
+    return replace(rest.match, cost=cost, note=", ".join(filter(None, [rest.match.note, note])))
+
+
+@dataclass(frozen=True, slots=True)
+class _Explanation:
+    """A match, and what it says about the terms of its text.
+
+    Attributes:
+        unknown: The terms that nothing explains.
+        number: The house number as it is written, if it and the whole name of the street fit.
+    """
+
+    match: Match
+    unknown: Sequence[str] = ()
+    number: str = ""
+
+
+def _explain_text(text: str, candidate: Candidate, country: str) -> _Explanation:
     """Explain the terms of a text, in any order: by a candidate's name, then its number, then its surroundings."""
     typed = to_terms(text)
     name = to_terms(candidate.names[0])
     if join_words(typed) == join_words(name) and join_words(typed).isalpha() and candidate.kind != HOUSE:
-        return Match(candidate=candidate, cost=0.0, fits=True)
+        return _Explanation(Match(candidate=candidate, cost=0.0, fits=True))
 
     # The name.
     typed = _join_compound(typed, name)
@@ -254,38 +353,28 @@ def _match_name(text: str, candidate: Candidate, country: str) -> Match:
     if extract_digits(join_words(name)) and number not in name and number in inner_terms:
         differences.append((OTHER_NUMBER_COST, False))
 
-    candidate, number_differences = _explain_number(number, candidate)
-    differences += number_differences
+    match = _match_number(number, candidate, country)
+    differences.append((match.cost, match.fits))
     matches_house = bool(number) and all(is_minor for _, is_minor in differences)
 
     # The surroundings.
     unexplained, area_differences = _explain_surroundings(unexplained, candidate, country, typed[-1:])
+    unknown = [term for term in unexplained if term not in FILLERS]
     differences += area_differences
-    matches_city = (IN_AREA_COST, True) in area_differences
-
-    # An unknown first part is the name of a firm or person if the city follows. Otherwise it may be another city.
-    first_part = text.partition(",")[0]
-    is_note = matches_house and matches_city and unexplained == to_terms(first_part) and not extract_digits(first_part)
-    note = first_part if is_note else ""
-    unknown = [] if note else [term for term in unexplained if term not in FILLERS]
     differences += [(OTHER_NUMBER_COST if extract_digits(term) else UNKNOWN_WORD_COST, False) for term in unknown]
-
-    filler_cost = FILLER_COST * (len(unexplained) - len(unknown))
-    note_cost = IN_CONTEXT_COST if note else 0.0
-    cost = round(sum(cost for cost, _ in differences) + filler_cost + note_cost, 3)
+    cost = round(sum(cost for cost, _ in differences) + FILLER_COST * (len(unexplained) - len(unknown)), 3)
 
     # A typing error can also add, drop or replace a space.
     same_digits = extract_digits(text) == extract_digits(candidate.names[0])
     if cost > TYPO_COST + FILLER_COST and same_digits and is_one_typo_apart(join_words(typed), join_words(name)):
-        return Match(candidate=candidate, cost=TYPO_COST + FILLER_COST, fits=False)
+        return _Explanation(replace(match, cost=TYPO_COST + FILLER_COST, fits=False))
 
     fits = all(is_minor for _, is_minor in differences)
     shared_terms = set(name) - set(omitted) - FILLERS - STREET_TYPES
     is_similar = bool(shared_terms) and (not unknown or (has_houses and STREET_TYPES.issuperset(unknown)))
-    is_likely_house = matches_house and (matches_city or len(unknown) > 1)
-    return Match(
-        candidate=candidate, cost=cost, fits=fits, is_plausible=fits or is_similar or is_likely_house, note=note
-    )
+    is_likely_house = matches_house and ((IN_AREA_COST, True) in area_differences or len(unknown) > 1)
+    match = replace(match, cost=cost, fits=fits, is_plausible=fits or is_similar or is_likely_house)
+    return _Explanation(match, unknown, number if matches_house and FILLERS.issuperset(omitted) else "")
 
 
 def _join_compound(terms: list[str], others: list[str]) -> list[str]:
@@ -307,17 +396,42 @@ def _score_omission(term: str, name: list[str], *, is_house: bool) -> Difference
     return OMITTED_WORD_COST, False
 
 
-def _explain_number(number: str, candidate: Candidate) -> tuple[Candidate, list[Difference]]:
-    """Return the candidate, with the written house number unless that contradicts it, and the differences."""
-    if candidate.kind == STREET:
-        return replace(candidate, house_number=number), []
-    if expand_house_range(number)[0] not in expand_house_range(candidate.house_number):
-        return candidate, [(OTHER_NUMBER_COST if number else OMITTED_WORD_COST, False)]
+def _match_number(written: str, candidate: Candidate, country: str) -> Match:
+    """Return the match of a house number alone. The candidate takes the number, unless that contradicts it."""
+    parts = split_doors(written)
+    if country in DOOR_FIRST_COUNTRIES and to_terms(written) != to_terms(candidate.house_number):
+        parts.reverse()
+
+    # 46/3 is a door of house 46, unless the map has it as a house.
+    house_parts = len(split_doors(candidate.house_number))
+    number = "/".join(parts[:house_parts])
+    doors = len(parts[house_parts:])
+    match = Match(candidate=candidate, cost=DOOR_COST * doors, fits=True, note=written if doors else "")
+    numbered = replace(candidate, house_number=number)
+
+    if candidate.kind == STREET and number:
+        house = estimate_house(int(extract_digits(to_terms(number)[0]) or 0), candidate.houses)
+        if house is None:
+            return replace(
+                match, candidate=numbered, location=Location.DOUBTFUL if candidate.houses else Location.STREET_ONLY
+            )
+        numbered = replace(numbered, area=house.area, point=house.point)
+        return replace(match, candidate=numbered, location=Location.BY_NEIGHBOURS)
+
     if to_terms(number) == to_terms(candidate.house_number):
-        return candidate, []
+        return match
+    if expand_house_range(number)[0] not in expand_house_range(candidate.house_number):
+        return Match(candidate=candidate, cost=OTHER_NUMBER_COST if number else OMITTED_WORD_COST, fits=False)
 
     is_one_building = len(expand_house_range(number)) <= MAX_RANGE_HOUSES
-    return replace(candidate, house_number=number), [(IN_RANGE_COST, is_one_building)]
+    return replace(match, candidate=numbered, cost=match.cost + IN_RANGE_COST, fits=is_one_building)
+
+
+def _list_localities(candidate: Candidate) -> list[list[str]]:
+    """Return the terms of the names of a candidate's city, districts and surroundings, without its country."""
+    parts = f"{candidate.area}, {candidate.context}".split(", ")
+    names = ([term for term in to_terms(part) if term.isalpha() and term not in FILLERS] for part in parts)
+    return [name for name in names if name and not find_country_code(name)]
 
 
 def _explain_surroundings(
@@ -350,10 +464,15 @@ def _explain_surroundings(
             differences.append((OTHER_POSTCODE_COST, False))
     terms = [term for term in terms if term not in postcodes]
 
+    # Maps seldom have the code of a state or canton, as in "Baltimore, MD".
+    regions = {
+        term for before, term in pairwise(terms) if before in context and term.isalpha() and len(term) == REGION_LETTERS
+    }
+
     for words, base_cost in ((area, IN_AREA_COST), (context, IN_CONTEXT_COST)):
         terms, _, pair_differences = _pair_words(terms, words, unfinished)
         differences += [(base_cost + cost, is_minor) for cost, is_minor in pair_differences]
-    return terms, differences
+    return [term for term in terms if term not in regions], differences
 
 
 def _pair_words(

@@ -15,7 +15,7 @@ from geo.travel.models import scalar_great_circle_m
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from services.addresses.parsing import split_note
-from services.addresses.ranking import HOUSE, PLACE, SAME_STREET_M, Candidate, Match, match_candidate
+from services.addresses.ranking import HOUSE, PLACE, SAME_STREET_M, Candidate, Location, Match, match_candidate
 from services.addresses.words import to_terms
 
 
@@ -64,7 +64,7 @@ class Recipients:
             point = to_point(stop.place.position)
             if not stop.place.approximate and point != candidate.point:
                 kind = HOUSE if candidate.house_number else candidate.kind
-                return replace(match, candidate=replace(candidate, kind=kind, point=point))
+                return replace(match, candidate=replace(candidate, kind=kind, point=point), location=Location.EXACT)
         return match
 
     def recall(self, text: str, contact_name: str, matches: Sequence[Match]) -> Match | None:

@@ -34,6 +34,8 @@ _STREET_TYPES = {
     "sq": "square",
     "pg": "passeig",
     "hwy": "highway",
+    "pkwy": "parkway",
+    "cir": "circle",
     "ch": "chemin",
     "chem": "chemin",
     "imp": "impasse",
@@ -60,6 +62,10 @@ _OTHER_WORDS = {
     "e": "east",
     "s": "south",
     "w": "west",
+    "ne": "northeast",
+    "nw": "northwest",
+    "se": "southeast",
+    "sw": "southwest",
 }
 STREET_TYPES = frozenset(" ".join([*_STREET_TYPES, *_STREET_TYPES.values()]).split())
 # Words that people leave out or add at will.
@@ -75,19 +81,19 @@ _REWRITES = (
 )
 # These apply to an address in lower-case ASCII.
 _ADDRESS_REWRITES = (
-    (re.compile(r"(?<=\w\w\w)str(?![a-z])"), "strasse"),  # Hauptstr.
+    (re.compile(r"(?<=\w\w)str(?![a-z])"), "strasse"),  # Hauptstr.
     (re.compile(r"(?<=\w\w\w)pl\b"), "platz"),
     (re.compile(r"(?<=[a-z]{4})(?=\d)|(?<=\bno)(?=\d)"), " "),  # Lindenweg5, nº5
     (re.compile(r"(a|o|(?<![aeq])u)e(?=[a-z])"), r"\1"),  # König, Koenig and Konig
     (re.compile(r"\b([a-z]{1,2}\d[a-z\d]?) (\d[a-z]{2})\b"), r"\1\2"),  # CB1 2AB
     (re.compile(r"\bad (?=\d00\b)"), "ad"),  # AD 500
 )
-# The country before a postcode, as in D-01067, and the sign before a house number.
-_PREFIX = re.compile(r"\b[A-Z]{1,2}-(?=\d{4})|\b[nN]°")
+# The country before a postcode, as in D-01067, the end of a ZIP+4 code, and the sign before a house number.
+_IGNORED = re.compile(r"\b[A-Z]{1,2}-(?=\d{4})|(?<=\b\d{5})-\d{4}\b|\b[nN]°")
 # The type of street at the end of a compound.
 _ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)\Z")
 # 01067, AD500, 1012AB or CB12AB.
-_POSTCODE = re.compile(r"\d{4,}(?:[a-z]{2})?|[a-z]{1,2}(?:\d{3,}|\d\w?\d[a-z]{2})")
+_POSTCODE = re.compile(r"\d{4,7}(?:[a-z]{2})?|[a-z]{1,2}(?:\d{3,}|\d\w?\d[a-z]{2})")
 # The most words that people write for one compound.
 MAX_COMPOUND_WORDS = 4
 
@@ -108,7 +114,7 @@ def to_terms(text: str) -> list[str]:
 
     If you change this form, raise ``index.TERMS_VERSION``.
     """
-    words = split_words(_PREFIX.sub(" ", text))
+    words = split_words(_IGNORED.sub(" ", text))
     plain = anyascii(" ".join(words)).lower().replace("'", "")
     for pattern, replacement in _ADDRESS_REWRITES:
         plain = pattern.sub(replacement, plain)

@@ -67,7 +67,7 @@ LOCK TABLE address_index IN EXCLUSIVE MODE;
 -- name: search_addresses
 -- Streets and places of the index $1 that match the query $2, and whose name matches $3, with their houses among the
 -- typed words $5. At most $8 names. First come those whose whole name matches $4, then those with most typed words,
--- then those near latitude $6 and longitude $7.
+-- then those near latitude $6 and longitude $7. If a typed word is a number, each street lists its numbered houses.
 WITH found AS (
     SELECT * FROM address_name
     WHERE index_id = $1 AND words @@ $2::text::tsquery AND name_words @@ $3::text::tsquery
@@ -80,9 +80,15 @@ WITH found AS (
         name_id
     LIMIT $8
 )
-SELECT kind, names, '' AS house_number, area, context, position FROM found
+SELECT kind, names, '' AS house_number, area, context, position, ARRAY(
+    SELECT (first_word::int, house.area, house.position)
+    FROM address_point AS house
+    WHERE (index_id, name_id) = ($1, found.name_id) AND house_number <> '' AND first_word ~ '^[0-9]{1,5}$'
+        AND array_to_string($5, '') ~ '[0-9]'
+) AS houses
+FROM found
 UNION ALL
-SELECT kind, names, house_number, house.area, context, house.position
+SELECT kind, names, house_number, house.area, context, house.position, NULL
 FROM found, LATERAL (
     SELECT * FROM address_point
     WHERE (index_id, name_id) = ($1, found.name_id) AND house_number <> '' AND (
@@ -93,7 +99,10 @@ FROM found, LATERAL (
             WHERE substring(typed FROM '^[0-9]{1,5}$')::int BETWEEN ends[1]::int AND ends[2]::int
         )
     )
-    ORDER BY length(house_number), house_number
+    ORDER BY
+        ARRAY(SELECT unnest(regexp_matches(lower(house_number), '[0-9]+|[a-z]+', 'g'))) <@ $5 DESC,
+        length(house_number),
+        house_number
     LIMIT 12
 ) AS house
 

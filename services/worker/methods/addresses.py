@@ -27,7 +27,14 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
 from services.addresses.parsing import has_note, split_note
-from services.addresses.ranking import MAX_LABEL_LENGTH, AddressSource, Match, find_clear_match, rank_candidates
+from services.addresses.ranking import (
+    MAX_LABEL_LENGTH,
+    AddressSource,
+    Location,
+    Match,
+    find_clear_match,
+    rank_candidates,
+)
 from services.addresses.recipients import Recipients
 from services.calls.call import Call
 from services.spreadsheets.cells import get_zone_country
@@ -148,7 +155,7 @@ class Addresses:
             for path, place in places:
                 details = details_by_path.get(path, job_pb.StopDetails())
                 match, choices = await self._find(source, place.address, details, spec.pickup, recipients)
-                if match is None or match.candidate.lacks_house:
+                if match is None:
                     candidates = [choice.candidate.to_address().place for choice in choices[:DEFAULT_RESULTS]]
                     raise UnclearAddress(f"{path}.address", candidates)
 
@@ -156,15 +163,13 @@ class Addresses:
                 # Outside a JobSpec, new details would overwrite those of the stop, so the note goes into the label.
                 note = "" if path in details_by_path else details.instructions
                 label = ", ".join(filter(None, [place.label or matched_place.label, note]))
-                place.CopyFrom(types_pb.Place(position=matched_place.position, label=label[:MAX_LABEL_LENGTH]))
+                place.CopyFrom(matched_place)
+                place.label = label[:MAX_LABEL_LENGTH]
 
     async def locate_imported(
         self, field: str, spec: job_pb.JobSpec, recipients: Recipients
     ) -> job_service_pb.AddressMatch:
-        """Replace the address of a row's "pickup" or "dropoff". Raises as ``locate`` does, with plausible candidates.
-
-        A clear street is enough, because the result of an import shows which places are approximate.
-        """
+        """Replace the address of a row's "pickup" or "dropoff". Raises as ``locate``, with plausible candidates."""
         place = getattr(spec, field)
         text = place.address
         async with self._use_source(field) as source:
@@ -200,6 +205,11 @@ class Addresses:
         near = to_point(pickup.position) if pickup.HasField("position") else None
         matches = await self._find_matches(source, text, near, is_finished=True)
 
+        # A pin that the client has moved ends the doubt about a number.
+        matches = [
+            recipients.move_to_pin(match) if match.fits and match.location == Location.DOUBTFUL else match
+            for match in matches
+        ]
         clear = find_clear_match(matches)
         match = recipients.move_to_pin(clear) if clear else None
         if match is None or match.candidate.lacks_house:

@@ -14,7 +14,7 @@ from anyascii import anyascii
 
 from geo.travel.models import scalar_great_circle_m
 from services.addresses.parsing import split_note
-from services.addresses.ranking import SAME_PLACE_M, STREET, find_clear_match
+from services.addresses.ranking import SAME_PLACE_M, STREET, Location, find_clear_match
 from tests.services.addresses.test_index import matches
 from tests.support.addresses import index_of
 from tests.support.data import require_data
@@ -51,6 +51,8 @@ async def test_nineteen_in_twenty_addresses_are_right_at_once_and_none_is_wrong(
         for text in spellings(street, number, city):
             found = find_clear_match(await matches(index, split_note(text)[0]))
             is_right = found and scalar_great_circle_m(*point, *found.candidate.point) <= SAME_PLACE_M
+            if found and found.location == Location.BY_NEIGHBOURS:  # not in the middle, but by one of the three houses
+                is_right = found.candidate.names[0] == street
             counts["usual"]["right" if is_right else "wrong" if found else "asked"] += 1
         # A city at the other end of the country, another country, and the only postcode of the map.
         far = "Sant Julià de Lòria" if point[0] > 42.52 else "Soldeu"

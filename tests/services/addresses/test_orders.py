@@ -67,6 +67,10 @@ async def test_orders_stops_changes_corrections_and_series_take_addresses(rider,
         ("12 Mill Rd, bât. B, 2ème étage", "bât. B, 2ème étage"),
         ("Mill Rd, 12, 2n 1a", "2n 1a"),
         ("Smith and Sons Ltd, 12 Mill Rd, Aldosa", "Smith and Sons Ltd"),
+        ("Smith and Sons 12 Mill Rd Aldosa", "Smith and Sons"),
+        ("Mill Rd 12/14/3, Aldosa", "12/14/3"),
+        ("12 Mill Rd 4B, Aldosa, MD 21231-1234", "4B"),
+        ("Studio 14, Mill Rd 12 blue house, Aldosa, ring twice", "Studio 14, blue house, ring twice"),
     ],
 )
 async def test_what_is_left_over_of_an_address_goes_to_the_courier(rider, text, note) -> None:
@@ -76,7 +80,7 @@ async def test_what_is_left_over_of_an_address_goes_to_the_courier(rider, text, 
 
 
 @pytest.mark.parametrize(
-    "text", ["Carrer de la Porta 5", "12 Stock Road", "12 Links Road", "Bei der Kirche 3", "Bloc 3"]
+    "text", ["Carrer de la Porta 5", "12 Stock Road", "12 Links Road", "Bei der Kirche 3", "Bloc 3", "502 45th St"]
 )
 def test_a_name_is_not_taken_for_a_note(text) -> None:
     assert split_note(text) == (text, "")

@@ -99,14 +99,16 @@ async def test_a_preview_has_the_places_prices_and_errors_of_the_import_and_plac
 
 
 @pytest.mark.parametrize("heading", ["Town", "Localité", "Gemeinde"])
-async def test_a_house_that_the_map_lacks_goes_to_its_street_with_the_text_of_the_file(market, shop, heading) -> None:
+async def test_a_house_that_the_map_lacks_goes_to_its_neighbours_with_the_text_of_the_file(
+    market, shop, heading
+) -> None:
     streets = {"Carrer Major": 0, "Av. St Julia": 2, "Hauptstrase": 3, "W 42nd St": 4}
-    cases = [*product(streets, ["{} 9", "68 {}", "{}, 31 b", "{} 4, 2n 1a", "1234 {}"])]
+    cases = [*product(streets, ["{} 9", "18 {}", "{}, 21 b", "{} 4, 2n 1a"])]
     rows = [[form.format(street), "Aldosa", SHOP] for street, form in cases]
     found = await send(market, shop, as_csv([["Address", heading, "Pickup"], *rows]), preview=True)
     for (street, _), (text, *_), row in zip(cases, rows, found, strict=True):
         assert (row.status, row.spec.dropoff.label) == (NEW, f"{text}, Aldosa")
-        assert row.spec.dropoff.position.latitude == pytest.approx(beside(ALDOSA, streets[street], 0)[0])
+        assert row.spec.dropoff.position.latitude == pytest.approx(beside(ALDOSA, streets[street], 0)[0], abs=0.0003)
         assert [match.approximate for match in row.matches] == [True]
 
 
@@ -370,8 +372,8 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     code, output = await gig("import", str(file))
     assert code == 1
     assert "2 orders: 1 placed, 1 not placed. Unknown columns, not imported: colour Row 3: address: match" in output
-    file.write_bytes(as_csv([["address"], ["Mill Road 99"]]))
-    assert 'approximate Row 2: the map lacks the house "Mill Road 99"' in (await gig("import", str(file)))[1]
+    file.write_bytes(as_csv([["address"], ["Mill Road 19"]]))
+    assert 'approximate Row 2: the map lacks the house "Mill Road 19"' in (await gig("import", str(file)))[1]
     file.write_bytes(as_csv([["address", "Due"], [HOUSE, "4,5"]]))
     assert "$4.50" in (await gig("import", str(file), "--preview", "--column", "Due=cash"))[1]
     file.write_bytes(b"colour\nred")

@@ -203,11 +203,11 @@ async def test_a_corrected_file_repeats_no_question_and_warns_of_a_second_job(vi
 
 async def test_a_shop_imports_addresses_that_the_map_lacks_and_the_courier_gets_their_text(visit: Visit) -> None:
     page = visit.page
-    content = b"Address,Pickup\nC/ Major 99 Aldosa,Hospital Vell\nCarrer Nou 3,Hospital Vell"
+    content = b"Address,Pickup\nC/ Major 19 Aldosa,Hospital Vell\nCarrer Nou 3,Hospital Vell"
     await visit.sign_in("client", "butcher")
     await visit.press("Import")
     await page.set_input_files("input[type=file]", {"name": "orders.csv", "mimeType": "text/csv", "buffer": content})
-    await expect(page.get_by_role("row", name="C/ Major 99 Aldosa")).to_contain_text(
+    await expect(page.get_by_role("row", name="C/ Major 19 Aldosa")).to_contain_text(
         "approximate On the map: Carrer Major, "
     )
     await visit.press("Search")
@@ -217,7 +217,7 @@ async def test_a_shop_imports_addresses_that_the_map_lacks_and_the_courier_gets_
     await visit.press("Place 2 orders")
     await expect(page.locator("#open li")).to_have_count(2)
     is_approximate = {job.stops[-1].place.label: job.stops[-1].place.approximate for job in await visit.jobs("butcher")}
-    assert is_approximate == {"C/ Major 99 Aldosa": True, "Carrer Major 7, Aldosa (Carrer Nou 3)": False}
+    assert is_approximate == {"C/ Major 19 Aldosa": True, "Carrer Major 7, Aldosa (Carrer Nou 3)": False}
 
 
 async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit) -> None:

@@ -1,0 +1,41 @@
+"""Estimate where a house lies that the map lacks, from the houses of its street that the map has."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from geo.travel.models import scalar_great_circle_m
+from geo.units import Point
+
+# A house lies on the line between two others only if they are at most this far apart.
+MAX_GAP_M = 500.0
+# Otherwise it lies by a house whose number differs by at most this much, which is about 150 m in most streets.
+MAX_DIFFERENCE = 16
+# Numbers in the thousands count blocks or metres, not houses. The same distance is then a larger difference.
+MAX_DIFFERENCE_OF_THOUSANDS = 100
+
+
+class House(NamedTuple):
+    """A house of a street. ``number``: the digits with which its house number begins."""
+
+    number: int
+    area: str
+    point: Point
+
+
+def estimate_house(number: int, houses: Sequence[House]) -> House | None:
+    """Return a house between or beside its neighbours, on its own side if possible. None if it is far from all."""
+    own_side = [house for house in houses if house.number % 2 == number % 2]
+    max_difference = MAX_DIFFERENCE if number < 1000 else MAX_DIFFERENCE_OF_THOUSANDS
+
+    for neighbours in (own_side, houses):
+        below = max((house for house in neighbours if house.number <= number), default=None)
+        above = min((house for house in neighbours if house.number >= number), default=None)
+        if below and above and scalar_great_circle_m(*below.point, *above.point) <= MAX_GAP_M:
+            share = (number - below.number) / max(above.number - below.number, 1)
+            latitude, longitude = (a + share * (b - a) for a, b in zip(below.point, above.point, strict=True))
+            return House(number, (above if share > 0.5 else below).area, (latitude, longitude))
+
+    close_houses = [house for house in (*own_side, *houses) if abs(house.number - number) <= max_difference]
+    return min(close_houses, key=lambda house: abs(house.number - number), default=None)
