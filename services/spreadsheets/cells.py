@@ -138,7 +138,7 @@ def parse_weight(text: str) -> set[int]:
 
 def parse_count(text: str) -> set[int]:
     """Return the number in "2", "2x" or "2 colis", or the sum of "small-box=1 big-box=2"."""
-    if re.fullmatch(r"(?:[^=]{1,60}=[0-9]{1,4}(?: |$)){1,20}", text):
+    if re.fullmatch(r"(?:[^=]{1,60}=[0-9]{1,4}(?: |\Z)){1,20}", text):
         return {sum(map(int, re.findall(r"=([0-9]+)", text)))} - {0}
 
     match = re.fullmatch(rf"{_NUMBER} ?(?:x|parcels?|packages?|pcs?\.?|colis|pakete?|stück|stk\.?)?", text)

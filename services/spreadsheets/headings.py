@@ -73,7 +73,7 @@ class Naming:
         candidates = defaultdict[str, list[int]](list)
         for column in sorted(ranked, key=guesses.__contains__):
             key, party, _ = meanings[column]
-            # The town on the bill says nothing about a street that the goods go to, and the reverse.
+            # The city on the bill says nothing about a street that the goods go to, and the reverse.
             if key in ADDRESS_KEYS and street is not None and {party, meanings[street].party} == {BILLING, SHIPPING}:
                 continue
             candidates[guesses.get(column, key)].append(column)

@@ -114,7 +114,7 @@ def test_the_limit_of_a_file_counts_orders_and_not_their_rows() -> None:
         (
             "Name,Shipping,Created at,Lineitem quantity,Lineitem name,Billing Name,Billing Street,Billing Address2,"
             "Billing City,Shipping Name,Shipping Street,Shipping Address1,Shipping City,Shipping Zip,Notes\n"
-            "#71,4.90,2027-01-04,2,Bread,Bo Payer,Bill St 1,Suite 9,Paris,Ann Lee,Mill Rd 12,Mill Rd 12,York,"
+            "#71,4.90,2027-01-04,2,Bread,Bo Payer,Bill St 1,Floor 9,Paris,Ann Lee,Mill Rd 12,Mill Rd 12,York,"
             "'01067,Ring\n"
             "#71,,2027-01-04,1,Cake,,,,,,,,,,",
             ["reference", "address", "contact"],
