@@ -330,7 +330,7 @@ def parse_slot(text: str, zone: ZoneInfo) -> set[tuple[Moment, Moment]]:
     match = next(filter(None, (form.fullmatch(text) for form in _DATES)), None)
     if not match:
         return {(Moment(None, start), Moment(None, end)) for start, end in parse_window(text)}
-    if not match["clock"] or re.search(r"t[\d:.]+-\d\d:?\d\d$", text):  # the dash of ISO 8601 begins a UTC offset
+    if not match["clock"] or re.search(r"t[\d:.]+-\d\d:?\d\d\Z", text):  # the dash of ISO 8601 begins a UTC offset
         return set()
 
     if windows := parse_window(match["clock"]):
