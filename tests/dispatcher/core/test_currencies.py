@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import unicodedata
 from decimal import Decimal
 
 import pytest
 from babel.core import get_global
-from babel.numbers import format_currency, get_currency_precision
+from babel.numbers import format_currency, get_currency_precision, get_currency_symbol
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -40,7 +41,9 @@ def test_digits_are_those_of_iso_4217(code: str, digits: int) -> None:
 @pytest.mark.parametrize("minor_units", [-123_456_789, 0, 7])
 def test_an_amount_is_written_as_cldr_does_for_english(minor_units: int) -> None:
     for code, digits in DIGITS.items():
-        pattern = "¤#,##0." + "0" * digits
+        # Babel lacks CLDR's currencySpacing: a no-break space follows a character that is no symbol.
+        is_symbol = unicodedata.category(get_currency_symbol(code, "en_US")[-1]).startswith("S")
+        pattern = ("¤" if is_symbol else "¤\xa0") + "#,##0." + "0" * digits
         amount = Decimal(minor_units).scaleb(-digits)
         expected = format_currency(amount, code, pattern.rstrip("."), locale="en_US", currency_digits=False)
         assert money.format_money(minor_units, code) == expected, code

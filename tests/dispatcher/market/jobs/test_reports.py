@@ -115,7 +115,7 @@ def test_another_amount_is_bounded_and_needs_a_reason_unless_the_phone_showed_it
     shop.progress("PICKED_UP")
     with pytest.raises(InvalidField, match="cash_reason"):
         shop.progress("COMPLETED", cash_minor_units=3000, shown_cash_minor_units=3500)
-    with pytest.raises(InvalidField, match="at most 103500"):
+    with pytest.raises(InvalidField, match=r"at most \$1,035\.00"):
         shop.progress("COMPLETED", **took(103_501))
     with pytest.raises(InvalidField, match="ends a stop"):
         shop.progress("ARRIVED_AT_DROPOFF", **took(1))

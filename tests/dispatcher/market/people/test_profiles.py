@@ -50,6 +50,7 @@ def test_an_erasure_leaves_only_the_employment_status_and_the_wage_under_the_pse
     left = people_pb.Profile(
         person_id="erased-0123456789abcdef", employment_status=people_pb.EMPLOYMENT_STATUS_MEMBER, hourly_wage=1450
     )
+    left.past_wages.add(until_time=event.time)
     assert event.profile_set.profile == left
 
 
@@ -84,9 +85,13 @@ def test_only_a_courier_shares_their_phone_and_an_operator_who_changes_the_numbe
 
 def test_only_operators_set_and_clear_a_wage() -> None:
     harness = MarketHarness()
+    expected = people_pb.Profile(person_id="bo")
     for change, wage in (({"hourly_wage": 1450}, 1450), ({"hourly_wage": 0}, 0), ({"clear_hourly_wage": True}, None)):
         request = SetProfileRequest(person_id="bo", **change)
         with pytest.raises(NotAllowed, match="hourly_wage"):
             harness.do(Command(request, caller_id="bo", role="courier"))
         harness.do(Command(request, caller_id="olu"))
-        assert queries.profile(harness.market, "bo") == people_pb.Profile(person_id="bo", hourly_wage=wage)
+        old_wage = expected.hourly_wage if expected.HasField("hourly_wage") else None
+        past_wages = [*expected.past_wages, {"hourly_wage": old_wage, "until_time": harness.log[-1].time}]
+        expected = people_pb.Profile(person_id="bo", hourly_wage=wage, past_wages=past_wages)
+        assert queries.profile(harness.market, "bo") == expected
