@@ -71,6 +71,8 @@ class LedgerCheck:
     _settled: set[str] = field(default_factory=set)
     # The hourly wage by courier.
     _hourly_wages: dict[str, int] = field(default_factory=dict)
+    # By job and courier, for goods that were kept: whether each of the shifts was paid by the hour.
+    _kept: dict[tuple[str, str], list[bool]] = field(default_factory=dict)
     # The posted wages by shift.
     _wages: Counter[int] = field(default_factory=Counter)
 
@@ -126,6 +128,9 @@ class LedgerCheck:
             case events_pb.JobPickedUp() | events_pb.StopReported() | events_pb.JobCompleted() | events_pb.JobFailed():
                 self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
                 self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units
+            case events_pb.GoodsKept():
+                is_hourly = bool(self._hourly_wages.get(body.courier_id))
+                self._kept.setdefault((body.job_id, body.courier_id), []).append(is_hourly)
 
     def _check_refund(self, body: object) -> Iterator[str]:
         """Count what the client of each job pays, and check that refunds do not exceed it."""
@@ -229,11 +234,15 @@ class LedgerCheck:
             # These legs deduct what the courier was already paid for work that they reported late.
             advances = (leg for leg in body.postings.legs if leg.why.code == types_pb.REASON_CODE_LATE_WORK)
             pay += body.top_up.minor_units + sum(leg.minor_units for leg in advances if not leg.held)
-            if self._hourly_wages.get(body.courier_id):
+            paid = _sum_legs(body.postings, COURIER)
+            by_hour = self._kept.pop((job_id, body.courier_id), [bool(self._hourly_wages.get(body.courier_id))])
+            if all(by_hour):
                 pay = 0
+            elif by_hour[0]:  # the offer has stated no pay
+                pay = paid
 
             yield from _check_amount(f"the client of job {job_id} is charged", -_sum_legs(body.postings, CLIENT), fare)
-            yield from _check_amount(f"the courier of job {job_id} is paid", _sum_legs(body.postings, COURIER), pay)
+            yield from _check_amount(f"the courier of job {job_id} is paid", paid, pay)
 
 
 def _check_passed_on(body: object) -> Iterator[str]:

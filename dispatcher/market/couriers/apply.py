@@ -80,6 +80,7 @@ def goods_kept(state: MarketState, event: Event) -> None:
     job = get_job_for_update(state, body.job_id, event)
     if not body.keeper:
         end_keeping(job, state.time_us)
+        job.paid_by_hour &= state.is_hourly(body.courier_id)
         return
 
     job.kept.keeper = body.keeper

@@ -245,7 +245,7 @@ def _settle_job(
     bill.hold.pay += expenses
     bill.hold.charges += expenses
     bill.hold.facts += finding.facts
-    if state.is_hourly(job.courier_id):  # an hourly courier gets no pay by the job, so hold only the expenses
+    if job.paid_by_hour:  # an hourly courier gets no pay by the job, so hold only the expenses
         bill.hold = Hold(job.courier_id, job, pay=expenses, charges=expenses, facts=[*finding.facts])
 
     held_amount = max(_sum_lines(bill.hold.pay), _sum_lines(bill.hold.charges))

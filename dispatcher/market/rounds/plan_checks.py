@@ -111,8 +111,8 @@ class PlanProblem:
         positions: PositionDelta,
         now_us: int,
     ) -> PlanProblem:
-        """Return the problem of a courier. Raise WrongState if the courier is offline."""
-        if courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        """Return the problem of a courier. Raise WrongState for new jobs if the courier is offline."""
+        if new_job_ids and courier.state == courier_pb.COURIER_STATE_OFFLINE:
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier.courier_id)
 
         accepted_stops = [to_stop_key(stop) for stop in courier.plan]

@@ -77,7 +77,8 @@ def disclose_to_client(state: MarketState, job: job_pb.Job, update: PositionUpda
 
     job_id = job.job_id
     courier = state.couriers[job.courier_id]
-    is_next = bool(courier.plan) and courier.plan[0].job_id == job_id
+    # Between two shifts, the courier has no next stop, and may be at home.
+    is_next = bool(courier.plan) and courier.plan[0].job_id == job_id and not job.kept.keeper
     here = to_point(state.last_position(courier.courier_id, update))
     if update is None:
         time_us = state.columns.position_us.item(state.courier_index[courier.courier_id])

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.commands import Command
+from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.market import Market, queries
+from dispatcher.market.travel.disclosure import disclose_to_client
 from dispatcher.measures.report import compute_reading
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest
-from tests.support.kit import HERE, MarketHarness, intervention, place_at
+from gig.v1.people_service_pb2 import SetProfileRequest
+from tests.support.kit import HERE, MarketHarness, intervention, north, place_at
 from tests.support.logs import violations
+from tests.support.market.changes import move_stop
 from tests.support.market.operations import AGREED, BY, assign
 
 NIGHT_S = 15 * 3600
@@ -27,7 +32,9 @@ ENDS = {
 }
 
 
-def at_the_door(preset: str = "plain", wage: int = 0, kind: str = "JOB_KIND_DELIVERY") -> MarketHarness:
+def at_the_door(
+    preset: str = "plain", wage: int = 0, kind: str = "JOB_KIND_DELIVERY", has_arrived: bool = True
+) -> MarketHarness:
     """Return a market with paid waiting, in which Bo has carried a job to its drop-off in 10 minutes."""
     chosen = policy.load(preset)
     chosen.employment.hourly_wage = wage
@@ -40,7 +47,8 @@ def at_the_door(preset: str = "plain", wage: int = 0, kind: str = "JOB_KIND_DELI
     assign(harness, mode=AGREED)
     harness.progress("PICKED_UP")
     harness.wait(600)
-    harness.progress("ARRIVED_AT_DROPOFF")
+    if has_arrived:
+        harness.progress("ARRIVED_AT_DROPOFF")
     return harness
 
 
@@ -101,3 +109,50 @@ def test_a_shift_with_a_rider_aboard_ends_only_with_the_ride() -> None:
     assert harness.courier_state() == "WITH_JOB"
     harness.progress("COMPLETED")
     assert harness.courier_state() == "OFFLINE"
+
+
+@pytest.mark.parametrize("action", ["cancel", "correct the address", "nobody there", "give up"])
+def test_a_job_can_change_while_its_goods_are_kept_as_it_can_during_a_shift(action) -> None:
+    results = []
+    for is_kept in (False, True):
+        harness = at_the_door(wage=3600, has_arrived=False)
+        if is_kept:
+            harness.do(*ENDS["courier"])
+
+        if action == "cancel":
+            harness.do(intervention("cancel_job", "job", **BY))
+        elif action == "correct the address":
+            move_stop(harness, harness.job().stops[-1].stop_id, place_at(north(3000)), accept_late=True)
+        else:
+            harness.progress("FAILED", reason="it is closed", nobody_there=action == "nobody there")
+
+        if is_kept:
+            assert harness.job().kept.keeper == job_pb.GOODS_KEEPER_DEPOT
+            harness.online()
+        harness.progress("COMPLETED")
+        assert violations(harness.log) == check_ledger(harness.log)[1] == []
+        results.append((harness.job().outcome, harness.job().stops[-1].place, harness.job().money))
+    assert results[0] == results[1]
+
+
+@pytest.mark.parametrize("wages", list(product([0, 3600], repeat=3)))
+def test_a_kept_job_is_paid_unless_each_of_its_shifts_has_a_wage(wages) -> None:
+    harness = at_the_door(wage=wages[0])
+    pay = harness.job().pay.total.minor_units
+    for wage in wages[1:]:
+        harness.do(*ENDS["courier"])
+        harness.do(Command(SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
+        harness.wait(NIGHT_S)
+        harness.online()
+    harness.progress("COMPLETED")
+
+    ledger, wrong = check_ledger(harness.log)
+    assert (ledger.workers["bo"] - ledger.lines["wages"], wrong) == (0 if all(wages) else pay, [])
+    assert harness.job().paid_by_hour == all(wages)
+
+
+def test_no_price_for_a_client_starts_from_the_exact_place_where_a_shift_has_ended() -> None:
+    harness = at_the_door()
+    harness.do(*ENDS["courier"])
+    home = PositionUpdate(40.8123, -73.9456, harness.now)
+    assert disclose_to_client(harness.market.state, harness.job(), home) == PositionUpdate(40.81, -73.95, harness.now)

@@ -107,11 +107,15 @@ class EmploymentModel(MarketModel):
         """Jobs bring an employed courier neither pay nor blame, and the measures have the wages of the timesheet."""
         measures = Measures()
         wages = Counter()
+        kept_by_job = set()
         for event in self.harness.log:
             measures.apply(event)
             wages[event.courier_online.courier_id] = event.courier_online.hourly_wage
+            if not wages[event.goods_kept.courier_id]:
+                kept_by_job.add((event.goods_kept.job_id, event.goods_kept.courier_id))
             for end in (event.job_completed, event.job_failed, event.job_cancelled, event.job_handed_over):
-                assert not any(leg.account == COURIER and wages[leg.holder_id] for leg in end.postings.legs)
+                if (end.job_id, end.courier_id) not in kept_by_job:
+                    assert not any(leg.account == COURIER and wages[leg.holder_id] for leg in end.postings.legs)
             assert not (wages[event.job_released.courier_id] and event.job_released.fault == FAULT_COURIER)
         for name, record in measures.records.couriers.items():
             accrued = record.accrued_wages if name in measures.records.online else 0
