@@ -466,7 +466,10 @@ def find_quiet_start_s(courier: courier_pb.Courier, at_s: int) -> int:
 
 
 def note_work(courier: courier_pb.Courier, at_s: int) -> None:
-    """Record a sign of work in a shift by the hour, at a time in Unix seconds."""
+    """Record a sign of work in a shift by the hour, at a time in Unix seconds. Ignore one after its end."""
+    if courier.state == courier_pb.COURIER_STATE_OFFLINE and at_s > courier.timekeeping.last_shift.end_time.seconds:
+        return
+
     if quiet_s := find_quiet_start_s(courier, at_s):
         courier.timekeeping.quiet_since.seconds = quiet_s
     courier.timekeeping.work_time.seconds = max(get_last_work_s(courier), at_s)

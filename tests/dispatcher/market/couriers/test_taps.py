@@ -23,9 +23,9 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, SetBre
 from gig.v1.months_pb2 import CorrectShiftRequest, Shift
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
-from tests.support.kit import HERE, MarketHarness, Phone, place_at
+from tests.support.kit import HERE, MarketHarness, Phone, intervention, place_at
 from tests.support.logs import violations
-from tests.support.market.operations import BY
+from tests.support.market.operations import AGREED, BY, to
 
 HOUR = 3600
 
@@ -169,6 +169,22 @@ def test_a_tap_counts_after_the_market_has_ended_the_shift_but_not_after_a_corre
     day.correct(0, 5 * HOUR, shift)
     with pytest.raises(WrongState, match="offline"):
         day.tap("end", HOUR, arrives_s=25 * HOUR)
+
+
+@pytest.mark.parametrize("kind", ["complete_job", "hand_over_job"])
+def test_what_the_desk_does_with_kept_goods_is_no_work_of_a_shift_that_has_ended(kind) -> None:
+    day = Day()
+    day.tap("start", 0)
+    day.hold(["job"])
+    day.progress("PICKED_UP")
+    day.go_to(12 * HOUR)
+    day.do(Command(commands.EndLongShift(courier_id="bo")))
+
+    day.go_to(23 * HOUR)
+    day.online("cy")
+    day.do(intervention(kind, "job", assignment=to("cy", AGREED), handover_place=place_at(HERE), **BY))
+    day.tap("end", 4 * HOUR, arrives_s=24 * HOUR)
+    assert day.last_shift().worked.seconds == 4 * HOUR
 
 
 @pytest.mark.parametrize("source", ["profile", "policy"])
