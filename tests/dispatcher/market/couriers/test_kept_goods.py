@@ -11,7 +11,6 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.market import Market, queries
-from dispatcher.market.travel.disclosure import disclose_to_client
 from dispatcher.measures.report import compute_reading
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2 as job_pb
@@ -19,7 +18,7 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at
 from tests.support.logs import violations
-from tests.support.market.changes import move_stop
+from tests.support.market.changes import move_stop, quote
 from tests.support.market.operations import AGREED, BY, assign
 
 NIGHT_S = 15 * 3600
@@ -151,8 +150,14 @@ def test_a_kept_job_is_paid_unless_each_of_its_shifts_has_a_wage(wages) -> None:
     assert harness.job().paid_by_hour == all(wages)
 
 
-def test_no_price_for_a_client_starts_from_the_exact_place_where_a_shift_has_ended() -> None:
-    harness = at_the_door()
-    harness.do(*ENDS["courier"])
-    home = PositionUpdate(40.8123, -73.9456, harness.now)
-    assert disclose_to_client(harness.market.state, harness.job(), home) == PositionUpdate(40.81, -73.95, harness.now)
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_no_price_tells_a_client_exactly_where_a_shift_has_ended(is_kept) -> None:
+    harness = at_the_door(has_arrived=False)
+    if is_kept:
+        harness.do(*ENDS["courier"])
+
+    homes = (PositionUpdate(40.78, longitude, harness.now) for longitude in (-73.934, -73.926))
+    fares = {
+        quote(harness, to={"place": place_at(north(9000))}, seen=home).after.fare.total.minor_units for home in homes
+    }
+    assert len(fares) == (1 if is_kept else 2)

@@ -174,7 +174,7 @@ def test_a_tap_counts_after_the_market_has_ended_the_shift_but_not_after_a_corre
 @pytest.mark.parametrize("kind", ["complete_job", "hand_over_job"])
 def test_what_the_desk_does_with_kept_goods_is_no_work_of_a_shift_that_has_ended(kind) -> None:
     day = Day()
-    day.tap("start", 0)
+    day.go_to(0)
     day.hold(["job"])
     day.progress("PICKED_UP")
     day.go_to(12 * HOUR)
