@@ -115,19 +115,15 @@ def courier_break_set(state: MarketState, event: Event) -> None:
             timekeeping.excess_breaks.seconds += length_s - max(tap_s - timekeeping.break_tap_time.seconds, 0)
         courier.breaks.seconds += length_s
         courier.break_end_time.CopyFrom(at_time)
-        _clear_break(courier)
+        courier.ClearField("break_start_time")
+        timekeeping.ClearField("break_tap_time")
+        timekeeping.ClearField("break_delay")
     elif not courier.HasField("break_start_time"):
         courier.break_start_time.CopyFrom(at_time)
         timekeeping.break_tap_time.seconds = tap_s
         timekeeping.break_delay.seconds = event.time.seconds - at_time.seconds
 
     refresh_courier(state, courier)
-
-
-def _clear_break(courier: courier_pb.Courier) -> None:
-    courier.ClearField("break_start_time")
-    courier.timekeeping.ClearField("break_tap_time")
-    courier.timekeeping.ClearField("break_delay")
 
 
 def courier_offline(state: MarketState, event: Event) -> None:
@@ -144,7 +140,7 @@ def courier_offline(state: MarketState, event: Event) -> None:
     courier.closing = False
     courier.ClearField("free_time")
     if courier.hourly_wage:
-        _clear_break(courier)
+        courier.ClearField("break_start_time")
         courier.timekeeping.last_shift.CopyFrom(body.shift)
     if courier.kept_place.zone:
         courier.ClearField("kept_place")

@@ -81,7 +81,7 @@ def build_ended_shift(state: MarketState, courier: courier_pb.Courier, at_us: in
     end_s = max(courier.break_start_time.seconds or at_us // SECOND, start_s)
     shift = price_shift(state, courier.courier_id, start_s, end_s, courier.breaks.seconds, courier.hourly_wage)
 
-    _add_claim(shift, courier, timekeeping.break_tap_time.seconds or min(end_tap_us // SECOND, end_s))
+    _add_claim(shift, courier, min(end_tap_us // SECOND, end_s))
     if quiet_s := find_quiet_start_s(courier, at_us // SECOND) or timekeeping.quiet_since.seconds:
         shift.quiet_since.seconds = quiet_s
     shift.needs_check |= bool(quiet_s) or at_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US
@@ -121,7 +121,7 @@ def _add_claim(shift: Shift, courier: courier_pb.Courier, end_tap_s: int) -> Non
     """Add the times of the courier's taps to a shift and mark it, if it would be longer by them."""
     claim = ShiftClaim()
     claim.start_time.seconds = _get_start_tap_s(courier)
-    claim.end_time.seconds = end_tap_s
+    claim.end_time.seconds = courier.timekeeping.break_tap_time.seconds or end_tap_s
     claim.breaks.seconds = max(shift.breaks.seconds - courier.timekeeping.excess_breaks.seconds, 0)
     if wages.compute_worked_s(claim) >= shift.worked.seconds + MIN_CLAIM_S:
         shift.claim.CopyFrom(claim)

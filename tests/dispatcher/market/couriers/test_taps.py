@@ -187,6 +187,17 @@ def test_what_the_desk_does_with_kept_goods_is_no_work_of_a_shift_that_has_ended
     assert day.last_shift().worked.seconds == 4 * HOUR
 
 
+def test_a_tap_claims_nothing_for_a_break_during_which_the_market_has_ended_the_shift() -> None:
+    day = Day()
+    day.tap("start", 0)
+    day.tap("pause", HOUR)
+    day.go_to(12 * HOUR)
+    day.do(Command(commands.EndLongShift(courier_id="bo")))
+    with pytest.raises(WrongState, match="offline"):
+        day.tap("end", 5 * HOUR, arrives_s=24 * HOUR)
+    assert by_taps_s(day.last_shift()) == HOUR
+
+
 @pytest.mark.parametrize("source", ["profile", "policy"])
 @pytest.mark.parametrize(("start_h", "end_h"), [(8, 12), (22, 27), (32, 36), (56, 60)])
 @pytest.mark.parametrize("is_forgotten", [False, True])
