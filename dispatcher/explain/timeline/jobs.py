@@ -367,7 +367,9 @@ def describe_refund(body: events_pb.JobRefunded, narrator: Narrator) -> str:
 def describe_correction(body: events_pb.JobCorrected, narrator: Narrator) -> str:
     job = body.job
     totals = narrator.gettext(
-        "After the correction, the fare is {fare}, the pay is {pay}, and the cash is {cash}.",
+        N_("After the correction, the fare is {fare}, the pay is {pay}, and the cash is {cash}.")
+        if job.money.pay_minor_units
+        else N_("After the correction, the fare is {fare}, and the cash is {cash}."),
         fare=narrator.format_money(job.money.fare_minor_units),
         pay=narrator.format_money(job.money.pay_minor_units),
         cash=narrator.format_money(sum(stop.cash_taken.minor_units for stop in job.stops)),

@@ -26,6 +26,7 @@ import { BETWEEN, cashAt, DROPOFF, HANDOVER, isRide, PICKUP, RETURN, stopName } 
 /** @import { RouteStop } from "/assets/courier/shift.js" */
 /** @typedef {ReturnType<typeof described>} DescribedStop */
 
+const REFUSED = gettext("The goods are refused");
 const CODE = "PROOF_KIND_CODE";
 const PHOTO = "PROOF_KIND_PHOTO";
 const PROOFS = {
@@ -346,8 +347,7 @@ function failuresAt(stop) {
       { nobodyThere: true },
     ],
     isDoor && !stop.isLast && leaveOut,
-    isDoor &&
-      stop.isLast && [gettext("The goods are refused"), gettext("You bring them back."), "FAILED", ending(stop)],
+    isDoor && stop.isLast && [REFUSED, gettext("You bring them back."), "FAILED", ending(stop)],
     giveUp(gettext("You keep the goods or bring them back, and the desk sees it.")),
     [
       gettext("I no longer have the goods"),
@@ -376,7 +376,9 @@ function askForFailure(stop) {
     if (more?.goodsLeft && !reason.value.trim()) throw new Error(gettext("Write where the goods are."));
     const content = await photo?.read();
     if (content) await addProof(stop, PHOTO, content);
-    await reportStep([stop], [step, label], effect, { reason: reason.value, ...cash.read(), ...more });
+    // Only its reason tells a refusal from another failure.
+    const text = [label === REFUSED && label, reason.value].filter(Boolean).join(": ").slice(0, reason.maxLength);
+    await reportStep([stop], [step, label], effect, { reason: text, ...cash.read(), ...more });
     dialog.close();
   });
   const options = failures.map(([label, consequence], value) =>

@@ -263,7 +263,10 @@ export function assignment(about, mustAgree = false) {
  */
 export function handover(about) {
   const { controls, values } = assignment(about, true);
-  const where = placeField(gettext("Where? Empty: where the present courier is"));
+  const isKept = about.jobs?.some((job) => job.kept);
+  const where = placeField(
+    isKept ? gettext("Where are the goods?") : gettext("Where? Empty: where the present courier is"),
+  );
   return {
     controls: [...controls, where.control],
     values: (accepted) => ({ ...values(accepted), handoverPlace: where.place() }),

@@ -128,7 +128,7 @@ const CHOICES_OF_COURIER = {
     name: gettext("Hand over to another courier"),
     possible: someIn(["PICKED_UP"]),
     fields: handover,
-    reasons: [BREAKDOWN, COURIER_ASKED],
+    reasons: [BREAKDOWN, COURIER_ASKED, gettext("The shift has ended")],
   },
 };
 /** @type {Record<string, Action>} */

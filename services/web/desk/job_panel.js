@@ -326,7 +326,9 @@ export function needNotice(id, about = null) {
       "div",
       { class: `notice stack ${tone}` },
       el("p", {}, el("strong", {}, capital(name)), " ", since),
-      line("", nameOf(need.courier), need.reason && el("q", {}, need.reason)),
+      need.kind === "shift_to_check"
+        ? el("p", { lang: "en" }, need.sentence)
+        : line("", nameOf(need.courier), need.reason && el("q", {}, need.reason)),
       buttons.length > 0 && el("div", { class: "buttons" }, ...buttons),
     );
   });

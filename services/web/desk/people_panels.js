@@ -132,6 +132,8 @@ export async function courierPanel(courierId) {
   const { courier, admission, admissionFaults = [] } = work;
   const title = nameOf(courierId);
   const wage = courier.state === "COURIER_STATE_OFFLINE" ? profile.hourlyWage : courier.hourlyWage;
+  const { needsCheck, startTime } = courier.timekeeping?.lastShift ?? {};
+  const month = needsCheck ? localDate(epoch(startTime)).slice(0, 7) : "";
   return {
     title,
     label: courierState(work),
@@ -156,7 +158,7 @@ export async function courierPanel(courierId) {
         market.hasRides &&
           button(gettext("Describe the vehicle"), () => openVehicle(courierId, false, showChanges), { class: "small" }),
         (Number(wage) > 0 || courier.hourlyWage) &&
-          button(gettext("Timesheet"), () => openTimesheet({ personId: courierId, displayName: title }), {
+          button(gettext("Timesheet"), () => openTimesheet({ personId: courierId, displayName: title }, month), {
             class: "small",
           }),
         ...personButtons(profile, "courier", showChanges),

@@ -1,8 +1,18 @@
 // The hours and gross wages of a month, and the correction of a timesheet.
 import { amountText, framed, nameOf } from "/assets/month/amounts.js";
 import { ask, requestId } from "/assets/shared/calls.js";
-import { attempting, badge, button, el, errorLine, field, openDialog, table } from "/assets/shared/elements.js";
-import { epoch, localTime, monthName, seconds, timestamp, typedTime } from "/assets/shared/formats.js";
+import {
+  attempting,
+  badge,
+  button,
+  el,
+  errorLine,
+  field,
+  iconButton,
+  openDialog,
+  table,
+} from "/assets/shared/elements.js";
+import { epoch, localTime, monthAfter, monthName, seconds, timestamp, typedTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 import { hoursText, shiftTimes, timesheet } from "/assets/shared/timesheet.js";
@@ -40,11 +50,17 @@ export function openTimesheet(person, month = "", changed = () => {}) {
   const [body, error] = [el("div", { class: "stack" }), errorLine()];
   // The form proposes what the courier's phone has reported.
   const correct = (shift) => () =>
-    openCorrection(person.personId, { ...shift, ...shift.claim }, () => Promise.all([load(), changed()]));
+    openCorrection(person.personId, { ...shift, ...shift.claim }, (saved) => Promise.all([show(saved), changed()]));
+  const show = (chosen) => {
+    month = chosen;
+    return load();
+  };
   const load = attempting(error, async () => {
     const sheet = await ask("PayService/GetTimesheet", { courierId: person.personId, month });
+    const earlier = iconButton("back", gettext("Previous month"), () => show(monthAfter(sheet.month, -1)));
+    const later = iconButton("next", gettext("Next month"), () => show(monthAfter(sheet.month, 1)));
     body.replaceChildren(
-      el("h3", {}, monthName(sheet.month)),
+      el("div", { class: "buttons" }, earlier, el("h3", {}, monthName(sheet.month)), later),
       ...timesheet(sheet, ({ shift }) =>
         button(gettext("Correct"), correct(shift), { class: "small", "aria-description": shiftTimes(shift) }),
       ),
@@ -59,6 +75,7 @@ export function openTimesheet(person, month = "", changed = () => {}) {
 /**
  * @param {string} courierId
  * @param {api.Shift} shift
+ * @param {(month: string) => Promise<unknown>} done Gets the month of the saved shift.
  */
 function openCorrection(courierId, shift, done) {
   const [start, end] = [shift.startTime, shift.endTime].map((time) =>
@@ -82,7 +99,7 @@ function openCorrection(courierId, shift, done) {
       breaks: stays(breaks) ? shift.breaks : `${Number(breaks.value) * 60}s`,
     });
     dialog.close();
-    await done();
+    await done(start.value.slice(0, 7));
   });
   const form = el(
     "form",

@@ -172,8 +172,9 @@ export function explained(decision) {
   const facts = [
     [gettext("decided by"), decision.decidedBy?.split(", ").map(nameInId).join(", ") || deciderOf(decision)],
     [gettext("rule"), ruleOf(decision)],
-    [gettext("policy"), gettext("version {number}", { number: decision.policyVersion ?? "–" })],
   ];
+  if (decision.policyVersion)
+    facts.push([gettext("policy"), gettext("version {number}", { number: decision.policyVersion })]);
   if (decision.personId) facts.push([gettext("about"), nameOf(decision.personId)]);
   if (decision.jobId) facts.push([gettext("job"), jobNumber(decision.jobId)]);
   return [

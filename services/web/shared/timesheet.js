@@ -10,6 +10,13 @@ export function hoursText(worked) {
   return `${Math.floor(all / 60)}:${String(all % 60).padStart(2, "0")}`;
 }
 
+/** Seconds as hours, minutes and any seconds, such as "2:59:36". Rounded hours would not give the amount. */
+function exactHours(worked) {
+  const all = Math.round(worked);
+  const rest = all % 60;
+  return hoursText(all - rest) + (rest ? `:${String(rest).padStart(2, "0")}` : "");
+}
+
 /** @param {api.TimesheetRow[]} rows */
 export const workedSeconds = (rows) => rows.reduce((all, { shift }) => all + seconds(shift.worked), 0);
 
@@ -43,7 +50,7 @@ export function timesheet({ rows = [], gross }, control) {
     const { shift, reason } = row;
     const currency = currencyOf(gross);
     const product = (worked, wage) =>
-      `${gettext("{hours} h", { hours: hoursText(worked) })} × ${money(wage, currency)}`;
+      `${gettext("{hours} h", { hours: exactHours(worked) })} × ${money(wage, currency)}`;
     const nextDayS = seconds(shift.nextDayWorked);
     const products = [
       product(seconds(shift.worked) - nextDayS, shift.hourlyWage),

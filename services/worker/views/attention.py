@@ -193,10 +193,11 @@ def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionIt
 
 def _find_kept_goods(market: Market) -> Iterator[oversight_pb.AttentionItem]:
     for courier in queries.couriers(market).values():
-        if courier.state == COURIER_STATE_OFFLINE and courier.job_ids:
-            since_us = timestamp_us(queries.job(market, courier.job_ids[0]).kept.since)
-            kind = oversight_pb.ATTENTION_KIND_GOODS_KEPT
-            yield _build_jobs_item(market, kind, courier.job_ids[:], courier.courier_id, since_us)
+        if courier.state == COURIER_STATE_OFFLINE:
+            for job_id in courier.job_ids:
+                since_us = timestamp_us(queries.job(market, job_id).kept.since)
+                kind = oversight_pb.ATTENTION_KIND_GOODS_KEPT
+                yield _build_jobs_item(market, kind, [job_id], courier.courier_id, since_us)
 
 
 def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:

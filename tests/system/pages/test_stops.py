@@ -230,6 +230,7 @@ async def test_goods_that_are_not_delivered_return_and_the_desk_lists_them(desk,
 
     await desk.open(screen, f"?job={trip.job.job_id}")
     await expect(screen.locator("#subject-need")).to_contain_text("Not delivered")
+    assert ("refused" in await screen.locator("#subject-need").inner_text()) == ("refused" in problem)
     await phone.do_next_stop()
     await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
     assert (await trip.result()).outcome == RETURNED
